@@ -5,11 +5,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from math import inf
 
 from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.capture.headers.link_types import link_name
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.util.text import counted
+from scapy_chitchat.util.time_counts import TimeCounts
 from scapy_chitchat.wire.headers import type_of
 
 
@@ -73,6 +75,7 @@ class Counters:
         """How many of the ``other`` datagrams have chitchat's magic number, by destination port."""
         self._first_fragments = 0
         """How many of the ``fragments`` are the start of a chitchat message."""
+        self._first_fragment_times = TimeCounts()
         self._later_fragments = 0
 
     def __setstate__(self, state: dict[str, object]) -> None:
@@ -90,19 +93,20 @@ def unknown_headers_to(counters: Counters, ports: Iterable[int]) -> int:
     return sum(counters._unknown_headers.get(port, 0) for port in ports)
 
 
-def count_fragment(counters: Counters, offset: int, data: bytes) -> None:
-    """Count an IP fragment of a UDP packet."""
+def count_fragment(counters: Counters, offset: int, data: bytes, time: float = 0) -> None:
+    """Count an IP fragment of a UDP packet. ``time`` is in seconds since 1970."""
     counters.fragments += 1
     if offset:
         counters._later_fragments += 1
     elif type_of(data[UDP_HEADER_SIZE:]) is not None:
         counters._first_fragments += 1
+        counters._first_fragment_times.add(int(time) * 10**9)
 
 
-def filtered_messages(counters: Counters) -> int:
-    """Return how many messages seem to have been cut down to their first fragment by a port filter."""
+def filtered_messages(counters: Counters, since: float = -inf, until: float = inf) -> int:
+    """Return how many messages in a period seem to have been cut down to their first fragment by a port filter."""
     is_filtered = counters._first_fragments > 10 * counters._later_fragments  # a few may belong to other traffic
-    return counters._first_fragments if is_filtered else 0
+    return counters._first_fragment_times.between(since, until) if is_filtered else 0
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:

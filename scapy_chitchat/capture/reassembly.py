@@ -215,7 +215,7 @@ class Reassembler:
         time and the previous frame's. Unlike ``piece.time``, a single bad timestamp can't move it forward.
         """
         now = piece.time
-        count_fragment(self.counters, piece.offset, piece.data)
+        count_fragment(self.counters, piece.offset, piece.data, now)
         packet = self._packet_for(packet_id, piece, confirmed_time)
         if packet.state is _PacketState.DROPPED:
             return None

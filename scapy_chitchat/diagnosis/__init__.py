@@ -42,7 +42,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from math import inf
 
-from scapy_chitchat.capture.counters import Counters, filtered_messages
+from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
@@ -164,7 +164,6 @@ class Diagnosis(ProblemsInFigures):
 
         ``counters``: the counts from reading the capture, without which we can't tell that it drops fragments.
         """
-        lone_fragments = filtered_messages(counters) if counters else 0
         all_facts = list(self._facts(max(now or 0, self._time), self._cluster.facts(with_past=True)))
         if dates:
             origin = None
@@ -184,7 +183,7 @@ class Diagnosis(ProblemsInFigures):
             episodes = self._episodes(facts, outages, moves)
             found = self._judge(episodes, facts, period, with_dropped=with_dropped)
             assessed = ClusterAssessment(facts, outages.history.outages, episodes, found)
-            assessed = unread.without_unproven(assessed, lone_fragments, remembered)
+            assessed = unread.without_unproven(assessed, counters or Counters(), remembered)
             problems += [self._problem(incident, facts, origin, period, writer) for incident in assessed.incidents]
             clusters.append(assessed)
         return Assessment(sorted(problems, key=sort_key), clusters)

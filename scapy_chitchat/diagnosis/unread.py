@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Withhold what a truncated capture can't show, and say why.
+"""Withhold a fault only if messages that were cut during it, or shortly before it, could explain it away.
 
-While digests can't be read, a fault may begin or end unseen, and what looks like a crash may be a rollout whose next
-step was truncated. So we don't report a fault that reaches into such a period, unless the readable part proves it.
-If only deltas are truncated, the heartbeats are reliable, but Quickwit's keys are not.
+A cut digest may hide the next step of a rollout. A cut delta may have said that a Quickwit node was ready again, or
+was shutting down. And an answer that was cut down to its first fragment looks lost. Cut messages may also have hidden
+a fault, so this module explains why there is then no all-clear.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import inf
 
+from scapy_chitchat.capture.counters import Counters, filtered_messages
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
@@ -25,18 +26,15 @@ _PARTIAL_SHARE = 0.75
 _REMEDY = "capture whole messages, with -s 0 and a filter that keeps IP fragments"
 
 
-def without_unproven(cluster: ClusterAssessment, lone_fragments: int, period: Period) -> ClusterAssessment:
-    """Remove what isn't proven from an assessment, and add why there can be no all-clear for a period.
-
-    ``lone_fragments``: the number of messages that a filter has cut down to their first fragment.
-    """
+def without_unproven(cluster: ClusterAssessment, counters: Counters, period: Period) -> ClusterAssessment:
+    """Remove what isn't proven from an assessment, and add why there can be no all-clear for a period."""
     reach = cluster.facts.reach
-    proven = [incident for incident in cluster.incidents if not _is_unproven(incident, reach, lone_fragments)]
+    proven = [incident for incident in cluster.incidents if not _is_unproven(incident, reach, counters)]
     has_withheld = any(incident.severity != "note" and incident not in proven for incident in cluster.incidents)
     return cluster._replace(
         episodes=[episode for episode in cluster.episodes if not is_unread(episode.since, episode.until, reach)],
         incidents=proven,
-        why_too_truncated=_why_no_all_clear(reach, lone_fragments, period, has_withheld=has_withheld),
+        why_too_truncated=_why_no_all_clear(reach, counters, period, has_withheld=has_withheld),
     )
 
 
@@ -53,16 +51,30 @@ def is_unread(since: int, until: int | None, reach: Reach) -> bool:
     return False
 
 
-def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
+def _count_cut(reach: Reach, counters: Counters, since: float = -inf, until: float = inf) -> int:
+    cut_deltas = sum(times.between(since, until) for times in reach.past.cut_deltas)
+    return cut_deltas + filtered_messages(counters, since, until)
+
+
+def _is_filtered_loss(incident: Incident, span: Span, reach: Reach, counters: Counters) -> bool:
+    """Return whether a port filter could account for half of an incident's lost requests in one of its spans."""
+    since, until = span
+    links = {link for episode in incident.episodes for link in episode.links}
+    lost = sum(since <= time <= until and (source, to) in links for time, source, to in reach.past.losses)
+    return 2 * filtered_messages(counters, since - DETECTION_LAG, until) >= max(lost, 1)
+
+
+def _is_unproven(incident: Incident, reach: Reach, counters: Counters) -> bool:
     """Return whether the truncated messages could explain an incident away."""
     since, _ = incident.spans[0]
     if is_unread(since, incident.until, reach):
         return True
     main = incident.main
     if main.kind == "lossy":
-        # The engine never sees the answers that were filtered, so it counts them as lost.
-        return lone_fragments >= MANY_REQUESTS and not main.holds_up_keys
-    is_truncated = reach.past.cut_deltas + lone_fragments > 0
+        if main.holds_up_keys or filtered_messages(counters) < MANY_REQUESTS:
+            return False
+        return all(_is_filtered_loss(incident, span, reach, counters) for span in incident.spans)
+    is_truncated = _count_cut(reach, counters, since - DETECTION_LAG, incident.until or inf) > 0
     if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
         return False
     behind = [member for member, changes in reach.past.unread_changes.items() if changes == "latest"]
@@ -74,12 +86,12 @@ def _is_unproven(incident: Incident, reach: Reach, lone_fragments: int) -> bool:
     return has_unknown_role or (bool(exited) and all(may_have_announced))
 
 
-def _why_no_all_clear(reach: Reach, lone_fragments: int, period: Period, *, has_withheld: bool) -> str:
+def _why_no_all_clear(reach: Reach, counters: Counters, period: Period, *, has_withheld: bool) -> str:
     if why := unread_digests(reach.past.unread, period):
         return why
     if has_withheld:
         return f"there are signs of a fault, but the messages that would show it were truncated: {_REMEDY}"
-    truncated = reach.past.cut_deltas + lone_fragments
+    truncated = _count_cut(reach, counters)
     start, _ = period
     members = [member for member in reach.past.unread_changes if member.last >= start]
     if not truncated or not members or reach.is_quickwit is False:

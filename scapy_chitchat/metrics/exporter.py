@@ -13,7 +13,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.server import Server
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.sightings import Sightings
-from scapy_chitchat.sightings.reorder_buffer import clock_ahead
+from scapy_chitchat.sightings.reorder_buffer import allow_for_clocks, clock_ahead
 
 
 class MetricsExporter:
@@ -64,6 +64,7 @@ class MetricsExporter:
         for message in self._sightings.release(now):
             self._tally.take(message)
         self._tally.copies = self._sightings.copies()
+        allow_for_clocks(self._sightings, self._counters)
         current = families(self._tally, self._counters, dropped, now, per_node=self._per_node)
         if self._tally.labels.overflowed and not self._overflow_said:
             self._overflow_said = True

@@ -19,7 +19,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
 
-from scapy_chitchat.capture import CapturedMessage, CaptureError
+from scapy_chitchat.capture import CapturedMessage, CaptureError, Counters
 from scapy_chitchat.sightings.addressing import NodeEndpoints, direction_key
 from scapy_chitchat.sightings.clock_jumps import MAX_BACKWARD_STEP, MAX_FORWARD_STEP, JumpDetector
 from scapy_chitchat.sightings.clocks import ClockChange, Clocks
@@ -300,3 +300,9 @@ def clock_ahead(sightings: Sightings) -> int:
     """Return how many nanoseconds are subtracted from the newest timestamps. As a method, this would be public."""
     capture = max(sightings._last_times, key=sightings._last_times.__getitem__, default=0)
     return sightings._clocks.ahead.get(capture, 0)
+
+
+def allow_for_clocks(sightings: Sightings, counters: Counters) -> None:
+    """Tell ``counters`` how far its times may be from the corrected ones. Lone fragments never get corrected."""
+    times = counters._first_fragment_times
+    times.slack = max(times.slack, sightings._clocks.spread())

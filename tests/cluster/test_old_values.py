@@ -61,3 +61,31 @@ def test_value_of_a_busy_node_is_old_even_if_it_was_set_during_the_capture():
         engine.wait(1000)
     send_to_new_node(engine, 50, old=10, new=29)
     assert old_keys(engine) == ["old"]
+
+
+def delays_of_a_late_value(announced_at, c_has_it_at):
+    """A sets a key, and then another one every second. B gets them at +30 s, and C in messages that aren't captured."""
+    engine = ScriptedEngine(FOLLOW_ALL)
+    for second in range(32):
+        newest = max(0, second - announced_at + 1)
+        for node, has_it_at in ((B, 31), (A, 0), (C, c_has_it_at)):
+            digest = {member: Entry(heartbeat=10 + 5 * second) for member in (A, B, C)}
+            digest[A] = digest[A]._replace(max_version=newest if second >= has_it_at else 0)
+            engine.syn(node, A if node is B else B, digest)
+        if second == 30:
+            engine.ack(A, B, Section(A, [kv("k", version=1)]))
+        engine.wait(1000)
+    (step,) = engine.cluster.followed()
+    return {rung.observer.node_id: round((rung.time - step.owner_time) / 1e9) for rung in step.rungs}
+
+
+def test_slow_value_has_a_delay_for_each_node_that_was_seen_without_it():
+    assert delays_of_a_late_value(announced_at=10, c_has_it_at=14) == {C.node_id: 4, B.node_id: 21}
+
+
+def test_slow_value_has_no_delay_for_a_node_that_was_never_seen_without_it():
+    assert delays_of_a_late_value(announced_at=10, c_has_it_at=0) == {B.node_id: 21}
+
+
+def test_slow_value_from_before_the_capture_has_no_delays():
+    assert delays_of_a_late_value(announced_at=0, c_has_it_at=14) == {}

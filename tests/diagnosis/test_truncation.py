@@ -139,3 +139,33 @@ def test_unread_period_does_not_reach_back_across_a_silence():
     for seconds in [1, *range(70, 90)]:
         periods.syn_implied(sender, receiver, seconds * SECOND)
     assert periods.of(None, min_length=0) == [(70 * SECOND, 89 * SECOND)]
+
+
+@pytest.fixture(scope="module")
+def blocked_link():
+    cluster = Cluster()
+    diagnosis = Diagnosis(cluster)
+    for event in cluster.events(read_messages(ROOT / "tests/diagnosis/captures/blocked-link.pcap.xz")):
+        diagnosis.see(event)
+    return diagnosis
+
+
+@pytest.mark.parametrize(
+    ("offset", "fragments", "clock_error", "is_reported"),
+    [(-30, 500, 0, True), (-10, 500, 0, False), (5, 500, 0, False), (5, 10, 0, True), (-60, 500, 60, False)],
+    ids=["long before", "shortly before", "during", "too few", "wrong clock"],
+)
+def test_loss_is_only_withheld_if_lone_fragments_could_explain_it(
+    blocked_link, offset, fragments, clock_error, is_reported
+):
+    (loss,) = (problem for problem in blocked_link.problems() if problem.kind == "lossy")
+    counters = Counters()
+    counters._first_fragment_times.slack = clock_error * SECOND
+    for _ in range(fragments):
+        count_fragment(counters, 0, MESSAGE, loss.since / SECOND + offset)
+    assert (loss in blocked_link.assess(counters=counters).problems) == is_reported
+
+
+def test_blocked_link_is_reported_long_after_a_port_filter_cut_some_values():
+    problems = analyze_captures(ROOT / "tests/diagnosis/captures/blocked-link.pcap.xz").problems
+    assert "lossy" in {problem.kind for problem in problems}

@@ -228,7 +228,8 @@ def timeline() -> Keys:
         other_cluster="The responding node's cluster, or null if it is unknown.",
         bytes="The digest's size in bytes.",
         entries="The number of entries in the digest.",
-        why="""What is wrong with the address. A `bad-cluster` event only has this key if the responding node is using
+        why="""What is wrong with the address. A `not-read` event only has this key if the node may not support the
+        message's protocol version. A `bad-cluster` event only has this key if the responding node is using
             an address that belonged to a member.""",
         what="What the messages disagree about.",
         silent="Which node stopped sending: `subject` (the node that was considered dead) or `observer`.",
@@ -285,7 +286,7 @@ EVENTS = {
         "A Syn or SynAck got no response within three gossip rounds, or one second if that is longer.", "to type"
     ),
     "not-read": EventKind(
-        "The receiver's heartbeat proves that it didn't read a message within a second.", "source type"
+        "The receiver's heartbeat proves that it didn't read a message within a second.", "source type why"
     ),
     "not-captured": EventKind("A node read messages that are not in the capture.", "count"),
     "oversized-answer": EventKind(
@@ -336,8 +337,8 @@ def follow() -> Keys:
         "time": "When the node that owns the key first announced this version or a later one. For an old value, "
         "it is a time by which the value had been set.",
         "since": "When the value was first sent.",
-        "observers": "All other nodes, in the order in which they received the version. For an old value, which was "
-        "set well before it was captured, only the nodes that don't have it are listed.",
+        "observers": "All other nodes, in the order in which they received the version. If the value was captured "
+        "well after it was set, only the nodes that were seen without it are listed.",
         **_shared("observers[].", *_IDENTITY_KEYS),
         "observers[].time": "When the observer received the version, or null if it hasn't.",
         "observers[].seconds": "How long the version took to reach the observer, or null if it hasn't.",

@@ -32,7 +32,7 @@ from scapy_chitchat.cli.printing.terminal_width import (
 )
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Step
-from scapy_chitchat.cluster.inference.propagation import OldStep
+from scapy_chitchat.cluster.inference.propagation import LateStep, OldStep
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, name_in_table, printable
@@ -154,7 +154,8 @@ def _outcome(step: Step, reached: int, longest_delay: int) -> str:
     observers = len(step.rungs)
     if not observers:
         return "no other node was there to receive it"
-    if reached < observers:  # The total would be misleading, because it includes nodes that exited long ago.
+    # The total would mislead if it includes nodes that exited long ago, or leaves out those that were quick.
+    if reached < observers or isinstance(step, LateStep):
         return f"confirmed on {counted(reached, 'observer')}"
     everyone = "the only observer" if reached == 1 else f"all {reached:,} observers"
     return f"reached {everyone} in {longest_delay / SECOND:.3f} s"

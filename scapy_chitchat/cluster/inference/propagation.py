@@ -14,9 +14,10 @@ that has sent a digest by then. A watched version stops waiting for an observer 
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable
+from collections import defaultdict, deque
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -26,6 +27,7 @@ from scapy_chitchat.cluster.base.events import Json, Result, seconds
 from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import Version
+from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import as_patterns
@@ -69,7 +71,7 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
     """When the value was first sent."""
     rungs: list[Rung]
     """The observers other than the owner, in the order they received the version. Those without it come last.
-    For an old value, which was set well before it was captured, only those without it are listed."""
+    If the value was captured well after it was set, only those that were seen without it are listed."""
     decimals: int = 6
     """The number of decimal places in the capture's timestamps."""
 
@@ -104,6 +106,24 @@ class OldStep(Step, frozen=True, kw_only=True, gc=False):
     """A version that was set well before its value was captured. It only has rungs for the observers without it."""
 
 
+class LateStep(Step, frozen=True, kw_only=True, gc=False):
+    """A version whose value was captured well after its announcement. Only those seen without it get a delay."""
+
+
+class Advance(NamedTuple):
+    """A digest at ``time`` in which an observer's max_version for a subject has increased, without a captured delta."""
+
+    observer: int
+    before: int
+    after: int
+    previous_digest_at: int
+    time: int
+
+
+_FIRST_DIGESTS = 2 * SECOND
+"""For this long, the digests in a capture may all come from nodes that are behind."""
+_MAX_ADVANCES = 1000
+"""How many advances we keep per subject, for values that are captured late."""
 _MAX_SPREADING = 32
 """How many versions of one subject to wait for at a time. Beyond that, we give up on the oldest. Each one is checked
 whenever a replica advances, so a higher limit is slower for a subject that writes faster than it can gossip."""
@@ -146,12 +166,17 @@ class FollowedVersion(NamedTuple):
     subject: int
     step: Step
     awaited: set[int]
+    timed: set[int] | None = None
+    """The awaited observers that will get a delay, or None if all of them will."""
 
 
 class Propagation:
     """Follows how new versions spread through one cluster."""
 
-    def __init__(self, settings: Settings, cluster_id: str, ids: list[ChitchatId], emit: Emit) -> None:
+    def __init__(
+        self, settings: Settings, cluster_id: str, ids: list[ChitchatId], emit: Emit, lives: Mapping[int, Life] = {}
+    ) -> None:
+        self._lives = lives
         self._emit = emit
         self._follow = settings.follow
         self._cluster_id = cluster_id
@@ -162,6 +187,7 @@ class Propagation:
         """The followed versions, oldest first."""
         self._followed: dict[int, list[FollowedVersion]] = {}
         """The followed versions that some observers don't have yet, by subject."""
+        self._advances: defaultdict[int, deque[Advance]] = defaultdict(partial(deque, maxlen=_MAX_ADVANCES))
         self._dead_since: dict[int, int] = {}
         """When each observer was last declared dead. We don't wait for it until it sends another digest."""
 
@@ -182,6 +208,11 @@ class Propagation:
         if subject in self._spreading or subject in self._followed:
             for spreading in self.note_replica(subject, observer, version, time):
                 self._emit("propagated", subject, **spreading.event_fields(self._ids))
+
+    def remember(self, subject: int, advance: Advance) -> None:
+        """Keep an advance in case it turns out to include a followed key."""
+        if self._follow is not None:
+            self._advances[subject].append(advance)
 
     def observer_died(self, observer: int, time: int) -> None:
         """Record that an observer was declared dead, and report the versions that were only waiting for it."""
@@ -215,10 +246,10 @@ class Propagation:
     def _note_followed(self, subject: int, observer: int, version: int, time: int) -> None:
         """Record that an observer has the followed versions of a subject, up to and including ``version``."""
         followed = self._followed[subject]
-        for _, step, awaited in followed:
+        for _, step, awaited, timed in followed:
             if step.version <= version and observer in awaited:
                 awaited.discard(observer)
-                if not isinstance(step, OldStep):
+                if timed is None or observer in timed:
                     step.rungs.append(Rung(self._ids[observer], time))
         followed[:] = [entry for entry in followed if entry.awaited]
         if not followed:
@@ -247,6 +278,7 @@ class Propagation:
         """Stop following the versions of generations that are gone from the cluster, and stop waiting for them."""
         for generation in generations:
             self._spreading.pop(generation, None)
+            self._advances.pop(generation, None)
             for entry in self._followed.pop(generation, ()):
                 entry.awaited.clear()
             self.give_up_observer(generation, 0)
@@ -278,7 +310,15 @@ class Propagation:
         node_id = self._ids[subject].node_id
         if not any(fnmatchcase(node_id, pattern) for pattern in as_patterns(node_patterns)):
             return
-        step_type = OldStep if is_old else Step
+        step_type: type[Step] = Step
+        rungs: list[Rung] = []
+        timed: set[int] | None = None
+        if is_old:
+            step_type, timed = OldStep, set()
+            if announced := self._announced(subject, version.version, owner_time):
+                rungs, timed = self._seen_without(subject, version.version, announced, observers)
+            if rungs or timed:
+                step_type, owner_time = LateStep, announced
         step = step_type(
             cluster_id=self._cluster_id,
             subject=self._ids[subject],
@@ -288,11 +328,11 @@ class Propagation:
             status=version.status,
             owner_time=owner_time or time,
             first_time=time,
-            rungs=[],
+            rungs=rungs,
         )
         awaited = {observer.generation for observer in observers if observer.has_stated}
         awaited.discard(subject)
-        entry = FollowedVersion(subject, step, awaited)
+        entry = FollowedVersion(subject, step, awaited, timed)
         self.steps.append(entry)
         followed = self._followed.setdefault(subject, [])
         followed.append(entry)
@@ -305,3 +345,27 @@ class Propagation:
             known_version = observer.replicas.max_version_of(subject)
             if observer.generation in awaited and known_version >= version.version:
                 self.note_replica(subject, observer.generation, known_version, time)
+
+    def _announced(self, subject: int, version: int, known_by: int) -> int:
+        """Return when a digest first listed a version, or 0 if it may be older than the capture."""
+        times = [advance.time for advance in self._advances[subject] if advance.after >= version]
+        announced = min([known_by, *times])
+        capture_start = next(iter(self._lives.values())).first_seen
+        return announced if announced > capture_start + _FIRST_DIGESTS else 0
+
+    def _seen_without(
+        self, subject: int, version: int, announced: int, observers: Iterable[Observer]
+    ) -> tuple[list[Rung], set[int]]:
+        """Return the rungs of the members that got a version after being seen without it, and those still waiting."""
+        # A node that joined later wasn't slow, however long ago the version was announced.
+        members = {node.generation: node for node in observers if self._lives[node.generation].first_seen < announced}
+        members.pop(subject, None)
+        rungs = []
+        for observer, before, after, previous_digest_at, time in self._advances[subject]:
+            if observer in members and before < version <= after and previous_digest_at >= announced:
+                rungs.append(Rung(self._ids[observer], time))
+                del members[observer]
+        waiting = {number for number, member in members.items() if member.replicas.max_version_of(subject) < version}
+        if rungs or any(members[number].last_digest_at >= announced for number in waiting):
+            return rungs, waiting
+        return [], set()

@@ -23,7 +23,7 @@ from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredNodes
 from scapy_chitchat.cluster.inference.key_values import KeyValues
 from scapy_chitchat.cluster.inference.loss_accounting import LossAccounting
 from scapy_chitchat.cluster.inference.partitions import Splits
-from scapy_chitchat.cluster.inference.propagation import Propagation
+from scapy_chitchat.cluster.inference.propagation import Advance, Propagation
 from scapy_chitchat.cluster.inference.timing import Timing
 from scapy_chitchat.cluster.inference.verdicts import Verdicts
 from scapy_chitchat.cluster.nodes.life import Life
@@ -64,7 +64,7 @@ class Tracker:
         self.anomalies = Anomalies(ids, emit)
         self.ignored_nodes = IgnoredNodes(self.owners)
         self.recent_pairs = RecentPairs(peers)
-        self.propagation = Propagation(settings, cluster_id, ids, emit)
+        self.propagation = Propagation(settings, cluster_id, ids, emit, self.lives)
         self.key_values = KeyValues(self.observers, ids, self.propagation, emit)
         self.losses = LossAccounting(self.observers, self.lives, peers, self.key_values.answer_size, clock, emit)
         self.verdicts = Verdicts(
@@ -246,9 +246,12 @@ class Tracker:
         """Correct an observer's replicas from its own digest, and pass on whatever we hadn't predicted."""
         generation, now = observer.generation, self.clock.time
         own_before = observer.replicas.get(generation) if observer.has_stated else None
+        previous_at = observer.last_digest_at
         for misprediction in observer.sent_digest(digest, now, self.timing.detector):
             _, _, version = misprediction.stated
             if version > misprediction.predicted_version:
+                advance = Advance(generation, misprediction.predicted_version, version, previous_at, now)
+                self.propagation.remember(misprediction.subject, advance)
                 self.propagation.replica_advanced(misprediction.subject, generation, version, now)
             self.owners.take_claim(
                 misprediction.subject, misprediction.stated, self.clock.frame, now, self.timing.interval
@@ -267,6 +270,7 @@ class Tracker:
         if before is None:
             return
         if version > version_before:
+            self.propagation.remember(generation, Advance(generation, version_before, version, now, now))
             self.propagation.watch_version(generation, version, now, self.observers.values())
         if gc_version > gc_version_before:
             for tombstone in self.key_values.gc_version_rose(generation, gc_version_before, gc_version):

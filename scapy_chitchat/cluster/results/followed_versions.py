@@ -14,7 +14,7 @@ def followed_versions(tracker: Tracker) -> list[Step]:
     """Return when each observer received each followed version, or why it hasn't."""
     unread = _unread_sections(tracker) if tracker.propagation.steps else set()
     steps = []
-    for subject, step, awaited in tracker.propagation.steps:
+    for subject, step, awaited, _ in tracker.propagation.steps:
         rungs = list(step.rungs)
         for observer in sorted(awaited | _newcomers_without(tracker, subject, step)):
             rungs.append(Rung(tracker.ids[observer], None, _why(tracker, observer, subject, unread)))

@@ -20,6 +20,7 @@ from scapy_chitchat.cluster.results.summaries import generations_named_by, node_
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.net.addresses import as_in_packets
+from scapy_chitchat.util.time_counts import TimeCounts
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""
@@ -93,8 +94,8 @@ class Past(NamedTuple):
     """The same for nodes whose cluster is unknown, because none of their Syns could be read."""
     unread_changes: Mapping[Lifetime, UnreadChanges] = {}
     """The members that have changed keys during the capture, according to the digests, which no captured delta has."""
-    cut_deltas: int = 0
-    """The number of truncated SynAcks and Acks that may belong to the cluster."""
+    cut_deltas: Sequence[TimeCounts] = ()
+    """The truncated SynAcks and Acks that may belong to the cluster."""
 
 
 def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int, unread: UnreadPeriods) -> Past:
@@ -129,7 +130,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         unread=unread.of(tracker.cluster_id, pause_threshold(tracker.interval)),
         unread_elsewhere=unread.of(None, absence_threshold(tracker.interval)),
         unread_changes=unread_by_member,
-        cut_deltas=unread.cut_deltas[tracker.cluster_id] + unread.cut_deltas[None],
+        cut_deltas=[unread.cut_deltas[name] for name in (tracker.cluster_id, None) if name in unread.cut_deltas],
     )
 
 

@@ -7,11 +7,12 @@ The Ack that completes the handshake is usually small, though, and proves that t
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import defaultdict, deque
 from dataclasses import dataclass
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.peers import Peer
+from scapy_chitchat.util.time_counts import TimeCounts
 
 _MIN_SIGNS = 16
 """How many truncated Syns and Acks in a row begin a period. A capture that merely loses frames hardly ever has that."""
@@ -31,8 +32,8 @@ class UnreadPeriods:
     """The unread periods of all clusters."""
 
     def __init__(self) -> None:
-        self.cut_deltas: Counter[str | None] = Counter()
-        """The number of truncated SynAcks and Acks, by the cluster of their sender, if we know it."""
+        self.cut_deltas: defaultdict[str | None, TimeCounts] = defaultdict(TimeCounts)
+        """The truncated SynAcks and Acks, by the cluster of their sender, if we know it."""
         self._periods: deque[_Period] = deque(maxlen=_MAX_PERIODS)
         self._latest: dict[str | None, _Period] = {}
 

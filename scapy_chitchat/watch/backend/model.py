@@ -16,7 +16,7 @@ from scapy_chitchat.capture import CapturedMessage, Counters, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.sightings import Sightings
-from scapy_chitchat.sightings.reorder_buffer import clock_ahead
+from scapy_chitchat.sightings.reorder_buffer import allow_for_clocks, clock_ahead
 from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.backend.snapshot import ClusterView, Snapshot
 from scapy_chitchat.watch.backend.verdict import suspects_in, verdict_on
@@ -142,6 +142,8 @@ class WatchModel:
         engine = self._feed.cluster
         states = engine.states(states_at, is_live=True)
         states = [without_overdue_verdicts(state, engine.settings.threshold) for state in states]
+        if counters:
+            allow_for_clocks(self._sightings, counters)
         assessment = self._diagnosis.assess(now, counters=counters)
         members = members_by_cluster(assessment, self._feed)
         missing_traffic = {coverage.cluster_id: coverage.text for coverage in engine.coverage()}
