@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support.trust.stories import HealthyStory, Story
+from tests.support.trust.stories import HealthyStory, SlowValueStory, Story
 from tests.support.trust.trial import try_seed
 
 pytestmark = [
@@ -25,4 +25,9 @@ pytestmark = [
 )
 def test_events_and_tables_match_what_really_happened(story_class, seed, tmp_path):
     failures = [str(result) for result in try_seed(seed, tmp_path, story_class, outputs=["events"]) if result.mistakes]
+    assert not failures, "\n".join(failures)
+
+
+def test_follow_shows_the_delay_of_every_node_that_was_seen_without_a_slow_value(tmp_path):
+    failures = [str(result) for result in try_seed(1, tmp_path, SlowValueStory, outputs=["delays"]) if result.mistakes]
     assert not failures, "\n".join(failures)

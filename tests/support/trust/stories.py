@@ -388,6 +388,26 @@ class HealthyStory(Story):
             self._roll_out(self.machines, WARM_UP + self._rng.uniform(15, 40))
 
 
+class SlowValueStory(Story):
+    """A story in which every node sets a large value while the network drops large packets for a while."""
+
+    def _kinds_of_faults(self):
+        return ["mtu"]
+
+    def _add_fault(self, kind):
+        self.end = WARM_UP + 120
+        since, until = WARM_UP + self._rng.uniform(10, 30), WARM_UP + self._rng.uniform(50, 90)
+        rule = {"loss": 1, "mtu": _ETHERNET, "delay": 0, "since": since, "until": until}
+        self._links.append((rule, self.machines, self.machines))
+        self.faults.append(Incident(kind, list(self.machines), [(since, until)]))
+        for machine in self.machines:
+            at = since + self._rng.uniform(1, 10)
+            self._step(at, machine.pods[0], "set", key="routes", value=self._letters(4000))
+
+    def _add_routine(self):
+        pass
+
+
 class AddressTakeoverStory(Story):
     """A story in which a node crashes, and a node with another name gets its address."""
 
