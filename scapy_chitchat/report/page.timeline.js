@@ -40,14 +40,23 @@ const timelineLayout = (() => {
     return { l: within(left > width / 4 ? shortLeft : left, 64, width * 0.3), r: within(right, 72, width / 4) };
   }
 
-  /// Returns the ways to label a bar, longest first.
-  function wordings(bar) {
+  /// Returns a bar's faults, each with its whole length: "cut off (side B) · 50.0 s, NOT_READY · 25.0 s".
+  function withTotals(bar, faults = Object.keys(bar.totals)) {
+    return faults.map((fault) => `${fault} · ${bar.totals[fault]}`).join(", ");
+  }
+
+  /// Returns the ways to label a bar, best first. `named` has its faults that an earlier bar's label already shows.
+  function wordings(bar, named) {
     const needsDetail = bar.look === "unknown" || bar.look === "retired";
     if (!bar.is_trouble) return needsDetail ? [`${bar.label} · ${bar.detail}`, bar.label] : [bar.label];
-    const timed = `${bar.label} · ${bar.length}`;
+    const timed = withTotals(bar);
+    const added = Object.keys(bar.totals).filter((fault) => !named.includes(fault));
+    const addedLabel = added.join(", ");
+    const additions = named.length && addedLabel ? [`+ ${withTotals(bar, added)}`, `+ ${addedLabel}`, addedLabel] : [];
     const [mainLabel] = bar.label.split(", ");
     const [, side, letter] = mainLabel.match(/\((\w+ (\w+))\)/) ?? [];
-    return [bar.detail && `${timed} · ${bar.detail}`, timed, bar.label, mainLabel, side, letter].filter(Boolean);
+    const detailed = bar.detail && bar.label === mainLabel && `${timed} · ${bar.detail}`;
+    return [detailed, timed, ...additions, bar.label, mainLabel, side, letter].filter(Boolean);
   }
 
   /// Returns a row's labels as {at, text, look, bold}, where `at` is in pixels from the left edge of the plot.
@@ -55,14 +64,15 @@ const timelineLayout = (() => {
   function labelsOf(row, pixel, plotWidth, size) {
     const labels = [];
     const restarts = row.restarts.map((restart) => pixel(restart.time));
-    let unlabelled = null, previousLabelAt = -1;
+    let unlabelled = null, previousLabelAt = -1, named = [];
     for (const bar of row.bars) {
       const left = Math.max(0, pixel(bar.since)), right = Math.min(plotWidth, pixel(bar.until));
       if (right <= left) continue;
+      named = named.filter((fault) => fault in bar.totals);
       const followsRestart = restarts.some((at) => previousLabelAt < at && at <= left + 1);
       const pointsBack = [];
       if (!bar.is_trouble && unlabelled) {
-        pointsBack.push(`◂ ${unlabelled.label} · ${unlabelled.length}, then ${bar.label}`, `◂ ${unlabelled.label}`);
+        pointsBack.push(`◂ ${withTotals(unlabelled)}, then ${bar.label}`, `◂ ${unlabelled.label}`);
       } else if (bar.look === "healthy" && followsRestart) {
         pointsBack.push(`◂ restarted, then ${bar.label}`, "◂ restarted");
       } else if (bar.look === "healthy" && row.has_joined && previousLabelAt < 0 && pixel(row.bars[0].since) >= 0) {
@@ -70,9 +80,10 @@ const timelineLayout = (() => {
       }
       const isBold = (text) => bar.is_trouble || (unlabelled !== null && pointsBack.includes(text));
       const fits = (text) => textWidth(text, size, isBold(text)) <= right - left - PADDING - 2;
-      const text = [...pointsBack, ...wordings(bar)].find(fits);
+      const text = [...pointsBack, ...wordings(bar, named)].find(fits);
       if (text) {
         labels.push({ at: left + PADDING, text, look: bar.look, bold: isBold(text) });
+        named.push(...Object.keys(bar.totals).filter((fault) => text.includes(fault)));
         unlabelled = null;
         if (bar.look !== "routine") previousLabelAt = left + 1;
       } else if (bar.is_trouble) {
@@ -106,6 +117,7 @@ const timelineLayout = (() => {
     const traces = [...new Set(bars.map((bar) => bar.look))].map((look) => {
       const shown = bars.filter((bar) => bar.look === look);
       const length = (bar) => toNumber(bar.until) - toNumber(bar.since);
+      const isPiece = (bar) => Object.values(bar.totals).some((total) => total !== bar.length);
       const hatching = { shape: "/", fgcolor: style("--hatch"), bgcolor: style(`--${look}`), size: 7, solidity: 0.15 };
       return {
         type: "bar", orientation: "h", name: look, width: barHeight / rowHeight,
@@ -114,7 +126,7 @@ const timelineLayout = (() => {
         marker: { color: style(`--${look}`), line: { width: 0 }, pattern: look === "unknown" ? hatching : {} },
         hoverinfo: "text", textposition: "none",
         hovertext: shown.map((bar) => [
-          bold(bar.name, true), safe(bar.label), safe(bar.detail),
+          bold(bar.name, true), safe(isPiece(bar) ? withTotals(bar) : bar.label), safe(bar.detail),
           `${timeText(bar.since)} to ${timeText(bar.until)} (${bar.length})`,
         ].filter(Boolean).join("<br>")),
       };

@@ -115,4 +115,4 @@ def finding_items(traffic: Traffic) -> Iterator[Item]:
         known = CODES[code]
         if known.severity != "note":
             severity: Severity = "problem" if known.severity == "error" else "warning"
-            yield Item(severity, f"{counted(count.messages, 'message')} with {code}: {known.text}", "findings")
+            yield Item(severity, f'{counted(count.messages, "message")} flagged as "{code}": {known.text}', "findings")

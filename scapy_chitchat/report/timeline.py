@@ -8,6 +8,7 @@ analysis/conditions decides what each member's condition was. This module only c
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import groupby
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -98,6 +99,8 @@ class Bar(msgspec.Struct):
     since: Place
     until: Place
     length: str
+    totals: dict[str, str]
+    """How long each part of the label applied without a break, which may be for several bars."""
     look: Look
     label: str
     detail: str
@@ -219,6 +222,7 @@ def _top_to_bottom(history: _VisibleHistory) -> tuple[object, ...]:
 
 
 def _row(history: _VisibleHistory, name: str, short_name: str, clock: Clock) -> Row:
+    totals = _totals(history.stretches)
     stretches = sorted(history.stretches, key=_most_telling_first)[:MAX_BARS]
     stretches.sort(key=lambda stretch: stretch.since)
     restarts = sorted(history.restarts, key=lambda restart: (not restart.is_trouble, -restart.time))[:MAX_BARS]
@@ -229,7 +233,7 @@ def _row(history: _VisibleHistory, name: str, short_name: str, clock: Clock) -> 
     return Row(
         name=name,
         short_name=short_name,
-        bars=[_bar(stretch, clock) for stretch in stretches],
+        bars=[_bar(stretch, totals[stretch], clock) for stretch in stretches],
         restarts=[RestartMark(clock.place(restart.time), restart.is_trouble) for restart in sorted(restarts)],
         has_joined=history.has_joined,
         outcome=outcome,
@@ -241,12 +245,24 @@ def _most_telling_first(stretch: _Stretch) -> tuple[bool, int]:
     return not stretch.status.is_trouble, stretch.since - stretch.until
 
 
-def _bar(stretch: _Stretch, clock: Clock) -> Bar:
+def _totals(stretches: list[_Stretch]) -> dict[_Stretch, dict[str, str]]:
+    """Time each label separately, since a fault is split into several stretches if another one overlaps it."""
+    totals = {stretch: dict.fromkeys((stretch.status.label, *stretch.status.also), "") for stretch in stretches}
+    for label in set().union(*totals.values()):
+        for applies, group in groupby(stretches, key=lambda stretch: label in totals[stretch]):
+            run = list(group) if applies else []
+            for stretch in run:
+                totals[stretch][label] = _length(run[-1].until - run[0].since)
+    return totals
+
+
+def _bar(stretch: _Stretch, totals: dict[str, str], clock: Clock) -> Bar:
     since, until, status = stretch
     return Bar(
         since=clock.place(since),
         until=clock.place(until),
         length=_length(until - since),
+        totals=totals,
         look=look_of(status),
         label=status.reason,
         detail=status.detail,

@@ -56,6 +56,11 @@ def split(*sides, since, until=None):
     return Split([], sides, since * SECOND, 1, False, False, None, until=until and until * SECOND)
 
 
+def test_capturing_node_that_cannot_send_without_its_network_is_not_gone():
+    members, start = members_in(DIAGNOSIS_CAPTURES / "episodes" / "switch-reboot-node.pcap.xz")
+    assert history(members, "qw-search-a", start) == ["0 live", "34 lost contact!", "75 live"]
+
+
 # --- two generations at once ---
 
 

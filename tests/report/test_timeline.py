@@ -120,6 +120,19 @@ def chart_of(*members):
     return timeline.timeline(Members(by_name), start=0, end=100 * SECOND, clock=Clock("start", 0))
 
 
+def test_overlapping_faults_are_each_timed_from_their_own_start_to_their_own_end():
+    cut_off = Status(Condition.CUT_OFF, "cut off", severity="warning")
+    not_ready = Status(Condition.NOT_READY, "NOT_READY", severity="warning")
+    both = cut_off._replace(also=("NOT_READY",))
+    (row,) = chart_of(member("a", (10, cut_off), (40, both), (60, not_ready), (65, HEALTHY), (90, cut_off))).rows
+    assert [bar.totals for bar in row.bars if bar.is_trouble] == [
+        {"cut off": "50.0 s"},
+        {"cut off": "50.0 s", "NOT_READY": "25.0 s"},
+        {"NOT_READY": "25.0 s"},
+        {"cut off": "10.0 s"},
+    ]
+
+
 def test_full_chart_keeps_current_trouble_then_past_trouble_then_restarts(monkeypatch):
     members = [
         member("a-uneventful"),

@@ -8,6 +8,7 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.report.bins import FIRST_WIDTH, MAX_BINS
+from scapy_chitchat.report.summary import finding_items
 from scapy_chitchat.report.texts import finding_rows
 from scapy_chitchat.report.traffic import TYPES, Traffic, figures_of, key_prefix
 from tests.support.scripted_gossip import A, B, ScriptedGossip
@@ -95,6 +96,14 @@ def test_figures_of_reports_key_sizes_and_findings_in_a_delta(key, size_in_bytes
     figures = figures_of(captured(encode(ack)))
     assert figures.key_sizes == [(key, size_in_bytes)]
     assert [finding.code for finding in figures.findings] == codes
+
+
+def test_banner_quotes_the_code_of_a_finding():
+    garbage = captured(bytes(20))
+    traffic = Traffic(0)
+    traffic.add(garbage, 0, figures_of(garbage))
+    (item,) = finding_items(traffic)
+    assert item.text.startswith('1 message flagged as "bad-magic": ')
 
 
 def test_finding_rows_lists_an_undecodable_message_without_a_cluster():

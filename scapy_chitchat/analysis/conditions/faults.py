@@ -17,7 +17,7 @@ from scapy_chitchat.analysis.conditions.routine import STARTING, STOPPING
 from scapy_chitchat.analysis.conditions.status import Condition, Span, Status
 from scapy_chitchat.diagnosis import ProblemKind, Severity, wording
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
-from scapy_chitchat.diagnosis.episode import Episode
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode
 from scapy_chitchat.diagnosis.history import Outage
 from scapy_chitchat.diagnosis.incidents import OUTAGES, Incident
 from scapy_chitchat.diagnosis.problem import how_often, names
@@ -59,6 +59,8 @@ class Faults:
         self._now = cluster.facts.now
         self._began = cluster.facts.reach.began
         self._splits = [episode for episode in cluster.episodes if episode.sides is not UNSET]
+        silences = (episode for episode in cluster.episodes if episode.kind in ("dead", "unreachable"))
+        self._lost_contacts = [episode for episode in silences if episode.others]
 
         # The diagnosis drops a short spell of NOT_READY that ends in an exit, but the node wasn't healthy during it.
         for episode in cluster.episodes:
@@ -98,7 +100,8 @@ class Faults:
         elif episode.kind in ("dead", "unreachable") and episode.others:
             node_spans = self._lost_contact_spans(episode)
         elif episode.outages:
-            node_spans = ((outage.member.node_id, self._outage_span(outage, episode)) for outage in episode.outages)
+            outages = (outage for outage in episode.outages if not self._is_part_of_lost_contact(outage))
+            node_spans = ((outage.member.node_id, self._outage_span(outage, episode)) for outage in outages)
         else:
             node_spans = self._finder_spans(episode, severity)
         for node_id, span in node_spans:
@@ -123,6 +126,14 @@ class Faults:
         for since, until in episode.all_spans:
             is_ongoing = episode.until is None and until >= self._now
             yield Span(since, None if is_ongoing else until, status)
+
+    def _is_part_of_lost_contact(self, outage: Outage) -> bool:
+        """Return whether a running node was only silent while it heard nobody. Without ARP replies, it can't send."""
+        return outage.outcome == "heard-again" and any(
+            episode.since - DETECTION_LAG <= outage.since and outage.end <= episode.end + DETECTION_LAG
+            for episode in self._lost_contacts
+            if outage.member.node_id in episode.nodes
+        )
 
     def _outage_span(self, outage: Outage, episode: Episode) -> Span:
         since = max(outage.since, self._began)
