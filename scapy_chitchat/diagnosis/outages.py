@@ -265,6 +265,9 @@ class OutageRules:
                 yield self._pool.claim([drain], wording.draining, kind="removed", severity="problem")
             elif drain.length > _MAX_DRAIN:
                 yield self._pool.claim([drain], wording.draining, kind="removed", severity="warning")
+            elif is_long(drain.length) and not member.is_gone:
+                # A series isn't merged with the node's earlier outages, so this note can't hide them.
+                yield self._pool.claim_series([drain], wording.draining, kind="removed", severity="note")
 
     def _drain_of(self, member: Lifetime) -> Outage:
         """Return the time since a node announced its shutdown as an outage."""
