@@ -114,7 +114,7 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
         f"other nodes are {counted(int(event.behind or 0), 'version')} behind"
     ),
     "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
-    "not-read": lambda event: f"did not read the {event.type} from {printable(event.source)}: {NOT_READ}",
+    "not-read": lambda event: f"did not read the {event.type} from {printable(event.source)}: {why_not_read([event])}",
     "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} {UNMATCHED}",
     "oversized-answer": lambda event: (
         f"was not seen answering a Syn from {printable(event.to)}: the answer was too large for a datagram, or was lost"
@@ -136,9 +136,6 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
 }
 """The sentence for each kind of event, without the node name that it starts with."""
 
-NOT_READ = "packet loss or a full receive buffer"
-"""Why a node did not read a message."""
-
 UNMATCHED = "that could not be matched to captured traffic"
 """Such a message usually wasn't captured, but it may also have come before the Syn that identifies its cluster."""
 
@@ -147,6 +144,11 @@ AFTERMATH = ("dead", "silent", "dropped", "forgotten")
 
 LONGEST_VALUE = 80
 """Values are truncated to this many characters."""
+
+
+def why_not_read(events: Iterable[Event]) -> str:
+    """Return the likely reasons for some ``not-read`` events."""
+    return next((event.why for event in events if event.why), "packet loss or a full receive buffer")
 
 
 def _addresses(event: Event) -> str:
@@ -208,7 +210,7 @@ def together(events: Sequence[Event]) -> str:
         return f"{printable(first.to)} did not answer {_names(event.node_id for event in events)}"
     if first.event == "not-read":
         sources = _names(event.source for event in events)
-        return f"{subject} did not read messages from {sources}: {NOT_READ}"
+        return f"{subject} did not read messages from {sources}: {why_not_read(events)}"
     if first.event == "bad-cluster":
         return f"{subject} contacted {_rejecting_nodes(events)}"
     if first.event == "propagated":

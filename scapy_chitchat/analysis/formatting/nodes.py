@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 
-from scapy_chitchat.analysis.formatting.events import NOT_READ, UNMATCHED
+from scapy_chitchat.analysis.formatting.events import UNMATCHED
 from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.analysis.formatting.views import Views
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
@@ -38,7 +38,7 @@ class ViewsInWords(Views):
         return text, _among(against, judged)
 
     def phi(self, node: NodeState) -> str:
-        """Return the largest phi that an observer has for a generation, as text; ``-`` if none is known."""
+        """Return a generation's ``largest_phi`` as text, or ``-`` if it has none."""
         phi = self.largest_phi(node)
         return "-" if phi is None else f"{phi:.2f}"
 
@@ -123,7 +123,8 @@ def doubts(state: ClusterState, estimates: Estimates | None) -> Iterator[str]:
     if estimates.not_captured:
         yield f"nodes read {counted(estimates.not_captured, 'message')} {UNMATCHED}"
     if estimates.not_read:
-        yield f"at least {counted(estimates.not_read, 'message was', 'messages were')} sent but never read: {NOT_READ}"
+        reasons = "packet loss, a full receive buffer or an unsupported protocol version"
+        yield f"at least {counted(estimates.not_read, 'message was', 'messages were')} sent but never read: {reasons}"
     if estimates.doubled:
         yield f"ignored {counted(estimates.doubled, 'duplicate message')} in the capture"
     if estimates.unassigned:

@@ -103,5 +103,6 @@ class Views:
         return max((self.lacks(replica) for _, replica in self.recent_replicas(node)), default=None)
 
     def largest_phi(self, node: NodeState) -> float | None:
-        """Return the largest phi that an observer has for a node; None if none is known."""
-        return max((replica.phi for _, replica in self.of[id_of(node)] if replica.phi is not None), default=None)
+        """Return the largest phi among the observers that consider a node alive, or None if there isn't one."""
+        phis = (replica.phi for _, replica in self.of[id_of(node)] if replica.alive and replica.phi is not None)
+        return max(phis, default=None)

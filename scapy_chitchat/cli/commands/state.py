@@ -252,6 +252,10 @@ def _by_name(generations: Iterable[_Generation]) -> list[_Generation]:
     return sorted(generations, key=lambda generation: natural_order(generation.node_id))
 
 
+def _worst_trouble_first(status: Status) -> tuple[bool, tuple[int, ...]]:
+    return not status.is_trouble, status.rank if status.is_trouble else ()
+
+
 def _style_of(status: Status) -> str:
     """Return the style of a member's row. As in ``watch``, trouble stands out and former members fade."""
     if status.condition is Condition.RETIRED:
@@ -369,7 +373,7 @@ class StateTables:
             words = ["node", "condition", "address"]
             numbers = ["considered alive by", "versions behind", "phi", "max version", "keys"]
         nodes = _by_name(self.filtered.nodes)
-        nodes.sort(key=lambda node: self.members.status_of_generation(node).is_trouble, reverse=True)
+        nodes.sort(key=lambda node: _worst_trouble_first(self.members.status_of_generation(node)))
         styles = [_style_of(self.members.status_of_generation(node)) for node in nodes]
         self._print_rows(title, words, numbers, map(self._node_row, nodes), styles)
 

@@ -14,7 +14,7 @@ from msgspec import UNSET, structs
 
 from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Log
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.events import AFTERMATH, NOT_READ, sentence, style_of
+from scapy_chitchat.analysis.formatting.events import AFTERMATH, sentence, style_of, why_not_read
 from scapy_chitchat.analysis.formatting.nodes import EARLIER, lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.reader import EngineReader
@@ -320,7 +320,9 @@ def _unread_sentence(events: list[Event]) -> str:
     counts = ", ".join(f"{count:,} {printable(name)}" for name, count in types.items())
     senders = counted(len({event.source for event in events}), "node")
     receiver = printable(events[0].node_id)
-    return f"{receiver} did not read at least {len(events):,} messages from {senders} ({counts}): {NOT_READ}"
+    return (
+        f"{receiver} did not read at least {len(events):,} messages from {senders} ({counts}): {why_not_read(events)}"
+    )
 
 
 COMMAND = Command(

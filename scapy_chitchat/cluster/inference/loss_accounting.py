@@ -37,6 +37,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
+from msgspec import UNSET
+
 from scapy_chitchat.cluster.base.clock import ClusterClock
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.nodes.life import Life
@@ -106,6 +108,9 @@ class LossAccounting:
         self.lost_requests: deque[LostRequest] = deque(maxlen=MAX_COUNTED)
         self._had_traffic: dict[int, bool] = {}
         """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
+        self._answered_v1: set[int] = set()
+        self._last_v1_probe: dict[int, str] = {}
+        """The probe's address, by receiver. Its Syns have no heartbeat, so we can't tell which one wasn't read."""
 
     # --- how complete the capture is ---
 
@@ -161,6 +166,13 @@ class LossAccounting:
         if unexplained:
             inbox.heartbeat_rose_unexplained(unexplained)  # before rule 4, which can use up these steps
 
+        for message in result.read:
+            if message.version and message.answered_at:
+                if message.heartbeat:
+                    self._answered_v1.add(observer.generation)
+                else:
+                    self._last_v1_probe[observer.generation] = message.source
+
         # Rules 4 and 5 ask whether the capture was whole before this digest, so the counts are updated after them.
         for message in result.skipped:
             self._count_not_read(observer, message)
@@ -197,7 +209,10 @@ class LossAccounting:
             return  # it went to an earlier generation
         if self.is_whole(observer.inbox):
             self.not_read += 1
-            self._emit("not-read", observer.generation, source=message.source, type=message.kind)
+            may_be_v1 = message.version > 0 or message.source == self._last_v1_probe.get(observer.generation)
+            may_be_too_new = may_be_v1 and observer.generation not in self._answered_v1
+            why = "either it doesn't support protocol V1, or packets were lost" if may_be_too_new else UNSET
+            self._emit("not-read", observer.generation, source=message.source, type=message.kind, why=why)
 
     def _check_answer_size(self, observer: Observer, syn: Delivered) -> None:
         """Report a Syn that an observer read but didn't answer, if the answer was too large to send (rule 5)."""
@@ -281,8 +296,10 @@ class LossAccounting:
 
     def forget(self, generations: set[int]) -> None:
         """Forget generations that are gone from the cluster. The counts stay."""
+        self._answered_v1 -= generations
         for generation in generations:
             self._had_traffic.pop(generation, None)
+            self._last_v1_probe.pop(generation, None)
 
 
 def _knows_another(observer: Observer, generations: Iterable[int]) -> bool:

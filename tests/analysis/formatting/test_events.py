@@ -31,6 +31,14 @@ def test_sentence_names_the_subject_and_the_observer():
     assert names_in(sentence(event("dropped", "anna", observer="bert"))) == ["anna", "bert"]
 
 
+def test_unread_messages_are_only_blamed_on_the_network_without_another_reason():
+    too_new = event("not-read", "anna", source="bert", type="Syn", why="too new")
+    lost = event("not-read", "anna", source="carl", type="Syn")
+    assert sentence(too_new).endswith(": too new")
+    assert together([lost, too_new]).endswith(": too new")
+    assert sentence(lost).endswith(": packet loss or a full receive buffer")
+
+
 def test_every_event_kind_has_a_sentence():
     assert set(get_args(Kind)) == SENTENCES.keys()
 

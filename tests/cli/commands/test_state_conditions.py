@@ -50,6 +50,10 @@ def test_state_keys_marks_replaced_pods_as_dead():
     assert set() != marked <= replaced
 
 
+def test_state_lists_a_dead_metastore_above_the_nodes_that_it_made_not_ready():
+    assert list(conditions_in_state("--at", "+60", METASTORE_KILLED_PCAP).values()) == ["gone", *["NOT_READY"] * 6]
+
+
 def test_state_sorts_the_numbers_in_names_by_value():
     node_2, node_10 = ScriptedNode(2), ScriptedNode(10)
     engine = ScriptedEngine()

@@ -6,6 +6,7 @@ its heartbeat that no captured message accounts for is *unexplained*.
 """
 
 import pytest
+from msgspec.structs import replace
 
 from scapy_chitchat.cluster.base.clock import ClusterClock
 from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
@@ -46,14 +47,19 @@ class TwoNodes:
 
         self.clock = ClusterClock()
         self.event_kinds = []
+        self.last_event_fields = {}
         self.losses = LossAccounting(
             observers={SENDER: self.sender, RECEIVER: self.receiver},
             lives=lives,
             peers=peers,
             answer_size=lambda *_: answer_size,
             clock=self.clock,
-            emit=lambda kind, _generation, **_fields: self.event_kinds.append(kind),
+            emit=self._emit,
         )
+
+    def _emit(self, kind, _generation, **fields):
+        self.event_kinds.append(kind)
+        self.last_event_fields = fields
 
     def receiver_sends_digest(self, *, read=0, skipped=0, unexplained=0, kind="Ack"):
         """Account for a digest which shows that the receiver has read or skipped this many messages."""
@@ -117,6 +123,23 @@ def test_rule_4_skipped_message_is_not_read_only_without_unexplained_steps(unexp
     nodes = TwoNodes()
     nodes.receiver_sends_digest(skipped=1, unexplained=unexplained)
     assert nodes.event_kinds == [event_kind]
+
+
+@pytest.mark.parametrize(
+    ("answered", "skipped", "heartbeat", "expected"),
+    [
+        pytest.param(0, 1, 5, True, id="only answers V0"),
+        pytest.param(1, 1, 5, False, id="answers V1"),
+        pytest.param(0, 0, 0, False, id="no V1"),
+        pytest.param(1, 0, 0, True, id="answer matched with a probe's first Syn"),
+    ],
+)
+def test_rule_4_suspects_the_protocol_version_until_the_node_has_answered_v1(answered, skipped, heartbeat, expected):
+    nodes = TwoNodes()
+    answered_syn = replace(message("Syn"), version=answered, heartbeat=heartbeat, answered_at=SENT_AT)
+    result = InboxResult([answered_syn], [replace(message("Syn"), version=skipped)], 0)
+    nodes.losses.inbox_settled(nodes.receiver, result, begins_round=False, interval=SECOND)
+    assert ("V1" in str(nodes.last_event_fields.get("why"))) is expected
 
 
 @pytest.mark.parametrize(("size", "event_kinds"), [(MAX_DATAGRAM, []), (MAX_DATAGRAM + 1, ["oversized-answer"])])
