@@ -150,7 +150,7 @@ class Tracker:
         else:
             life.first_spoke(heartbeat, now)
             read = observer.settle_first_inbox(heartbeat, answered)
-            self._apply_messages(observer, read)
+            self._apply_messages(observer, read, digest)
 
         # Its entries show what the sender really has.
         self._correct_replicas(observer, digest)
@@ -209,22 +209,26 @@ class Tracker:
     ) -> None:
         """Apply the messages that an observer has read before its message ``sent``, and account for the others."""
         result = observer.settle_inbox(sent, answered, begins_round)
-        self._apply_messages(observer, result.read)
+        self._apply_messages(observer, result.read, sent.digest)
         self.losses.inbox_settled(observer, result, begins_round, self.timing.interval, self.anomalies.loopback)
         for message in result.read:
             message.settle_as_read()
         for message in result.skipped:
             message.settle_as_skipped()
 
-    def _apply_messages(self, observer: Observer, messages: list[Delivered]) -> None:
-        """Update an observer's replicas with the messages that it has read, and report the consequences."""
+    def _apply_messages(self, observer: Observer, messages: list[Delivered], digest: Digest | None) -> None:
+        """Update an observer's replicas with the messages that it read before ``digest``, and report the results."""
         generation, now = observer.generation, self.clock.time
         for message in messages:
             if message.cluster_id != self.cluster_id:
                 continue
             for effect in observer.read_message(message, self.timing.detector):
-                if effect.version_after > effect.version_before:
-                    self.propagation.replica_advanced(effect.subject, generation, effect.version_after, now)
+                version = effect.version_after
+                if digest is not None and effect.subject in digest.places:
+                    # On one host's capture, a message that was lost on the way can seem to have been read.
+                    version = min(version, digest.max_version_of(effect.subject))
+                if version > effect.version_before:
+                    self.propagation.replica_advanced(effect.subject, generation, version, now)
                 if effect.kind != "apply":
                     self._report_irregular_section(generation, effect)
 
