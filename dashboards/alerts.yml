@@ -39,16 +39,19 @@ groups:
         annotations:
           summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is on the other side of a network partition, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
       - alert: ChitchatMemberStaysDead
-        # What may be the scale-down of a StatefulSet has the severity "warning". A restarted pod is back within 5 minutes.
+        # Kubernetes waits up to 300 s before it restarts a crashing pod, and we allow another 30 s for the start.
+        # min_over_time: a pod that was removed long ago looks like an outage while the rest of its role restarts.
+        # ALERTS: a restarted exporter counts from 0 again, so once the alert is firing, any outage keeps it firing.
         expr: >-
-          max by (cluster, exported_cluster) (chitchat_problems{kind=~"dead|unreachable",severity="problem"}) > 0
-          unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (chitchat_problems{kind="split"}) > 0
-        for: 5m
+          (max by (cluster, exported_cluster) (chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0)
+          or max by (cluster, exported_cluster) (chitchat_longest_outage_seconds or chitchat_problems{kind=~"dead|unreachable",severity="problem"}) > 0
+          and on (cluster, exported_cluster) ALERTS{alertname="ChitchatMemberStaysDead",alertstate="firing"})
+          unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (max_over_time(chitchat_problems{kind="split"}[2m])) > 0
         keep_firing_for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} has been considered dead for 5 minutes, and it does not look like a scale-down. Run scapy-chitchat diagnose to find the node, then check its process, its host and its network. To an exporter on one host, nodes behind a network partition look dead too, so do not restart a node that is merely cut off. If it is reachable but being ignored, restart it with a higher generation ID."
+          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} has been considered dead for over 5 minutes and does not appear to have been scaled down, or all nodes with the same role have been down or crash-looping for that long. Run scapy-chitchat diagnose to find the node, then check its process, its host and its network. To an exporter on one host, nodes behind a network partition look dead too, so do not restart a node that is merely cut off. If it is reachable but being ignored, restart it with a higher generation ID."
       - alert: ChitchatNotReady
         # Only give way to a split that has lasted long enough to page, so that a brief one can't restart the timer.
         expr: >-

@@ -5,6 +5,7 @@
     python -m tools.trust 1 100 --blips
     python -m tools.trust 1 100 --truncated
     python -m tools.trust 1 30 --healthy --outputs
+    python -m tools.trust 1 40 --pages --outputs monitoring
 
 By default, ``diagnose`` is judged four times per seed: on the whole network, on one host, on three hosts with their own
 clocks and rotated files, and on part of a capture. Each wrong result is printed along with what really happened, and
@@ -23,7 +24,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import peer_skip_reason
-from tests.support.trust.outage_stories import MetastoreOutageStory
+from tests.support.trust.outage_stories import MetastoreOutageStory, outage_or_rollout
 from tests.support.trust.outputs import OUTPUTS
 from tests.support.trust.stories import HealthyStory, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
@@ -41,6 +42,7 @@ def main() -> int:
     choose("--blips", const=ShortFaultsStory, help="use stories with short, recurring faults on several nodes")
     choose("--healthy", const=HealthyStory, help="use stories of 3 to 50 healthy nodes, half of them with a rollout")
     choose("--outages", const=MetastoreOutageStory, help="use stories in which the only metastore fails for minutes")
+    choose("--pages", const=outage_or_rollout, help="use a mix of outages that must page and rollouts that must not")
     parser.add_argument("--outputs", nargs="*", choices=OUTPUTS, help="judge these outputs instead (default: all)")
     parser.add_argument("--truncated", action="store_true", help="compare truncated captures with whole ones instead")
     options = parser.parse_args()

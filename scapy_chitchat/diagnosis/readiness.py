@@ -25,7 +25,7 @@ from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import OutageHistory
 from scapy_chitchat.diagnosis.incidents import OUTAGES
 from scapy_chitchat.diagnosis.problem import Severity
-from scapy_chitchat.diagnosis.roles import Roles
+from scapy_chitchat.diagnosis.roles import STEADY, Roles
 
 SLOW_START = 20 * SECOND
 """How long a starting node may be NOT_READY without a note. Quickwit needs 2 to 5 s, so this leaves a wide margin."""
@@ -38,8 +38,6 @@ _STARTUP = 5 * SECOND
 """How long a metastore is still out of service after it has restarted."""
 _LONG_WITHOUT_METASTORE = 60 * SECOND
 """How much recent downtime of the only metastore is more than a few rollouts would cause."""
-_STEADY = 90 * SECOND
-"""How long a metastore has to stay up to end a crash loop. ChitchatNotReady waits for longer than this."""
 _CONTROL_PLANE_WAIT = 300 * SECOND
 """How long a starting Quickwit node waits for the control plane."""
 _CONTROL_PLANE_CLIENTS = ("indexer", "janitor", "compactor")
@@ -119,7 +117,7 @@ def is_out_of_service(cluster: ClusterAssessment) -> bool:
     if sum(outage.length + _STARTUP for outage in outages) < _LONG_WITHOUT_METASTORE:
         return False
     uptime = now - max(outage.end for outage in outages)
-    return uptime == 0 or (len(outages) >= MIN_REPEATS and uptime < _STEADY)
+    return uptime == 0 or (len(outages) >= MIN_REPEATS and uptime < STEADY)
 
 
 # --- nodes that have never been READY ---
@@ -143,8 +141,8 @@ def with_startup(episode: Episode, history: OutageHistory, reach: Reach) -> Epis
 
 
 def _needs_remote_control_plane(member: Lifetime, roles: Roles) -> bool:
-    is_client = any(_provides(member, service, roles) for service in _CONTROL_PLANE_CLIENTS)
-    return is_client and not _provides(member, "control-plane", roles)
+    is_client = any(roles.provides(member, service) for service in _CONTROL_PLANE_CLIENTS)
+    return is_client and not roles.provides(member, "control-plane")
 
 
 def _absent_control_planes(episode: Episode, history: OutageHistory) -> list[str]:
@@ -153,17 +151,11 @@ def _absent_control_planes(episode: Episode, history: OutageHistory) -> list[str
     for outage in history.outages:
         since = max(outage.since, episode.since)
         until = min(outage.end, episode.end)
-        if since >= until or not _provides(outage.member, "control-plane", history.roles):
+        if since >= until or not history.roles.provides(outage.member, "control-plane"):
             continue
         if history.roles.time_vacant(outage.member, since, until):
             absent.add(outage.member.node_id)
     return sorted(absent)
-
-
-def _provides(member: Lifetime, service: str, roles: Roles) -> bool:
-    """Return whether a node runs a service. If the capture doesn't have the node's keys, judge by its name."""
-    names = roles.of(member) or [member.node_id]
-    return any(service in name for name in names)
 
 
 # --- merging ---

@@ -21,13 +21,16 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import NamedTuple
 
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
-from scapy_chitchat.diagnosis.episode import Span, total_length, union
+from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, Span, total_length, union
 
 Role = frozenset[str]
 """The services of a node, or the name of its workload."""
 UNKNOWN: Role = frozenset()
 """The role of a node whose keys and name show none."""
+STEADY = 90 * SECOND
+"""How long a node has to stay up to end a crash loop. ChitchatNotReady waits for longer than this."""
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
 """The characters that Kubernetes uses in generated names."""
@@ -39,6 +42,8 @@ _STATEFUL_POD = re.compile(r"(?P<set>.+)-(?P<number>[0-9]{1,9})")
 """A StatefulSet's name and a number, as in quickwit-indexer-0."""
 _ANY_SERVICE = ""
 """The service under which we file the nodes with an unknown role."""
+_METASTORE = re.compile("metastore(-read-replica)?(?!.{,63}(indexer|searcher|janitor|compactor|control.plane))")
+"""Finds the kind of metastore in a service or a name. A name such as metastore-test-indexer-0 doesn't count."""
 _FOREVER = 1 << 64
 
 
@@ -55,6 +60,7 @@ class Roles:
     """The role of each generation in a cluster, and when the generations were in service."""
 
     def __init__(self, members: Sequence[Lifetime]) -> None:
+        self._members = members
         node_ids = {member.node_id for member in members}
         self._pod_names = {node_id: _pod_name(node_id, node_ids) for node_id in node_ids}
 
@@ -77,10 +83,18 @@ class Roles:
 
     def _add_service_spans(self, member: Lifetime) -> None:
         workload, number = self.pod(member)
+        metastores = self._metastore_role(member)
         for span in _in_service(member):
             self._spans_by_role[self.of(member)].append(span)
+            if metastores:
+                self._spans_by_role[metastores].append(span)
             if workload:
                 self._spans_by_workload[workload].append((number or 0, span))
+
+    def _metastore_role(self, member: Lifetime) -> Role:
+        """Return an extra role that metastores share, whether their keys or only their names identify them."""
+        matches = map(_METASTORE.search, self.of(member) or [member.node_id])
+        return frozenset(f"any {match[0]}" for match in matches if match)
 
     def pod(self, member: Lifetime) -> PodName:
         """Return the workload and the pod number in a generation's name."""
@@ -94,6 +108,11 @@ class Roles:
         if not workload:
             return UNKNOWN
         return self._role_of_workload.get(workload, frozenset([workload]))
+
+    def provides(self, member: Lifetime, service: str) -> bool:
+        """Return whether a node runs a service. If the capture doesn't have the node's keys, judge by its name."""
+        names = self.of(member) or [member.node_id]
+        return any(service in name for name in names)
 
     def fewest(self, role: Role, since: int, until: int) -> int:
         """Return the smallest number of nodes that a role had in service at any moment between two times."""
@@ -115,8 +134,26 @@ class Roles:
 
     def is_last_metastore(self, member: Lifetime, since: int, until: int) -> bool:
         """Return whether a generation was a metastore, and we know of no other one for part of this time."""
-        services = self.of(member) or [member.node_id]
-        return any("metastore" in service and self._unserved([service], since, until) for service in services)
+        return any(self._unserved([service], since, until) for service in self._metastore_role(member))
+
+    def crash_loops(self, now: int) -> Iterator[Span]:
+        """Yield the outage so far of each service whose nodes have started again, but haven't stayed up."""
+        providers: defaultdict[str, list[Lifetime]] = defaultdict(list)
+        last_steady: defaultdict[str, int] = defaultdict(int)
+        for member in self._members:
+            for service in self.of(member) or [_ANY_SERVICE]:
+                providers[service].append(member)
+                if member.last - member.first >= STEADY:
+                    last_steady[service] = max(last_steady[service], member.last if member.is_gone else now)
+        providers.pop(_ANY_SERVICE, None)
+        for service, members in providers.items():
+            served_until = max(last_steady[service], last_steady[_ANY_SERVICE])
+            crashes = [member.last for member in members if member.is_gone and member.last > served_until]
+            if crashes and now - max(crashes) <= MAX_REPEAT_GAP and any(member.lived for member in members):
+                since = served_until or min(crashes)
+                # A node that is running may be about to end the loop, so its time only counts once it has exited.
+                until = min((member.first for member in members if not member.is_gone), default=now)
+                yield since, max(since, until)
 
     def highest_pod(self, member: Lifetime, time: int) -> int | None:
         """Return the highest pod number in service in a generation's workload, or None if it had no pods then."""

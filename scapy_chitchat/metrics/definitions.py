@@ -63,6 +63,13 @@ _METRICS = (
         "NOT_READY, or Quickwit without a metastore, also counts as not-ready.",
     ),
     Metric(
+        "chitchat_longest_outage_seconds",
+        "gauge",
+        _CLUSTER,
+        "How long this exporter has seen the longest current outage: one node that is down, or a role whose nodes are "
+        "all down or crash-looping. Possible scale-downs are not counted.",
+    ),
+    Metric(
         "chitchat_nodes_captured",
         "gauge",
         _CLUSTER,

@@ -30,10 +30,11 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, counts_in_summaries, is_dead_in_metrics
 from scapy_chitchat.cluster.traffic.digests import FOREVER
 from scapy_chitchat.diagnosis import KINDS, Problem
-from scapy_chitchat.diagnosis.assessment import Assessment
+from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
 from scapy_chitchat.diagnosis.readiness import is_out_of_service
 from scapy_chitchat.diagnosis.unread import is_unread
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES
+from scapy_chitchat.metrics.outages import longest_outage
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
@@ -70,11 +71,12 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     active = [(name, cluster) for name, cluster in clusters if cluster.cluster_id in active_ids]
     problems = [(label_of(problem.cluster_id or ""), problem) for problem in _current_problems(assessment, active_ids)]
     coverage = [(label_of(part.cluster_id), part) for part in tally.cluster.coverage() if part.cluster_id in active_ids]
-    out_of_service = {
-        label_of(cluster.facts.reach.cluster_id)
+    assessed = [
+        (label_of(cluster.facts.reach.cluster_id), cluster)
         for cluster in assessment.clusters
-        if cluster.facts.reach.cluster_id in active_ids and is_out_of_service(cluster)
-    }
+        if cluster.facts.reach.cluster_id in active_ids
+    ]
+    out_of_service = {name for name, cluster in assessed if is_out_of_service(cluster)}
     reaches = [cluster.facts.reach for cluster in assessment.clusters]
     truncated_ids = {reach.cluster_id for reach in reaches if is_unread(reach.ended - reach.silence, None, reach)}
     judged = [(name, cluster) for name, cluster in active if cluster.cluster_id not in truncated_ids]
@@ -84,6 +86,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
         *_member_gauges(clusters, now),
         *_cluster_gauges(active),
         _problem_gauge(judged, problems, out_of_service),
+        _outage_gauge(judged, assessed),
         *_captured(coverage),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
         _family("chitchat_clusters", {(): len(clusters)}),
@@ -202,6 +205,14 @@ def _problem_gauge(
     # The diagnosis only reports the cause, whose kind doesn't tell the alerts a crashing metastore from a searcher.
     counts |= Counter((cluster, "not-ready", "problem") for cluster in out_of_service)
     return _family("chitchat_problems", _from_zero(product(labels, KINDS, _SEVERITIES), counts))
+
+
+def _outage_gauge(judged: list[tuple[str, ClusterFigures]], assessed: list[tuple[str, ClusterAssessment]]) -> Family:
+    seconds = {name: 0.0 for name, _ in judged}
+    for name, cluster in assessed:
+        if length := longest_outage(cluster):
+            seconds[name] = max(seconds.get(name, 0), length / SECOND)
+    return _by_cluster("chitchat_longest_outage_seconds", seconds)
 
 
 def _captured(coverage: list[tuple[str, Coverage]]) -> Iterator[Family]:

@@ -18,6 +18,8 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import PCAPS
 from tests.support.alerts import (
+    OUTAGE,
+    SCRAPE_INTERVAL,
     alert_rules,
     firing_alerts,
     last_minute,
@@ -148,8 +150,9 @@ def test_alerts_resolve_once_their_fault_is_over(tmp_path):
 def test_flapping_alert_resolves_when_the_stalls_stop(tmp_path):
     """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
     ever, at_end = alerts_ever_and_at_end(tmp_path, series_of(read_messages(DIAGNOSIS_CAPTURES / "unsteady.pcap.xz")))
-    assert ever == {"ChitchatFlapping", "ChitchatRestarting"}
-    assert at_end == {"ChitchatRestarting"}
+    assert ever - at_end == {"ChitchatFlapping"}
+    # The node that restarts is the only searcher, and its 12 s of restarts are six minutes for Prometheus.
+    assert at_end == {"ChitchatRestarting", "ChitchatMemberStaysDead"}
 
 
 @needs_promtool
@@ -260,6 +263,13 @@ def test_node_that_stays_not_ready_pages(alerts_for):
     assert paging(alerts) == {"ChitchatNotReady"}
 
 
+@pytest.mark.parametrize(("stopped", "expected"), [("searcher-1", 64), ("searcher-4", 0)])
+def test_longest_outage_times_a_dead_node_but_not_a_scale_down(stopped, expected):
+    series = series_of(quickwit_cluster(stop_seconds={stopped: 10}), minutes=0)
+    (values,) = (values for name, values in series.items() if name.startswith(OUTAGE))
+    assert values[-1] / SCRAPE_INTERVAL == pytest.approx(expected, rel=0.05)
+
+
 @pytest.mark.parametrize(("stopped", "expected"), [("metastore-5d8f7c9b6-x2k4p", 1), ("searcher-1", 0)])
 def test_losing_the_only_metastore_counts_as_not_ready_even_if_all_nodes_stay_ready(stopped, expected):
     series = series_of(quickwit_cluster(stop_seconds={stopped: 10}), minutes=0)
@@ -306,6 +316,29 @@ def test_more_than_16_clusters_fire_the_flooded_alert(alerts_for):
 
 
 # --- edited time series ---
+
+OUTAGE_SECONDS = 'chitchat_longest_outage_seconds{cluster="prod"}'
+DEAD_NODES = 'chitchat_problems{cluster="prod",kind="dead",severity="problem"}'
+
+
+@needs_promtool
+@pytest.mark.parametrize(
+    "seconds",
+    [
+        pytest.param([30, 60] * 10, id="overlapping restarts"),
+        pytest.param([*range(15, 316, 30)] * 2, id="longest back-off"),
+        pytest.param([0] * 12 + [*range(3600, 3780, 30)] + [0] * 2, id="restart after a scale-down"),
+    ],
+)
+def test_short_outages_do_not_page(alerts_for, seconds):
+    assert "ChitchatMemberStaysDead" not in alerts_for({OUTAGE_SECONDS: seconds, DEAD_NODES: [1] * 20})
+
+
+@needs_promtool
+def test_page_outlasts_a_restart_of_the_exporter_and_resolves_after_the_outage(tmp_path):
+    ten_minutes = [*range(0, 600, 30)]
+    times = firing_alerts(tmp_path, {OUTAGE_SECONDS: ten_minutes + [0] * 4 + ten_minutes + [0] * 20})
+    assert times["ChitchatMemberStaysDead"] == [f"{minute}m" for minute in range(6, 27)]
 
 
 @needs_promtool

@@ -4,7 +4,8 @@
 The exporter's own code computes the metrics once per second of the capture, and promtool evaluates the alert rules on
 them. Our captures are short, while many alerts wait for several minutes, so each second is stretched into a scrape
 interval of 30 seconds. Counters are multiplied by the same factor to keep their rates. After the capture ends, gauges
-keep their last value and counters keep their last rate.
+keep their last value and counters keep their last rate. The length of an outage is stretched too, and keeps growing
+if the outage hasn't ended.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ SCRAPE_INTERVAL = 30
 """How many seconds pass for Prometheus during one second of a capture."""
 
 LAST_MESSAGE = "chitchat_last_message_timestamp_seconds"
+OUTAGE = "chitchat_longest_outage_seconds"
 MISSING = math.nan
 
 Series = dict[str, list[float]]
@@ -78,7 +80,7 @@ def to_time_series(scraped: Iterable[list[Family]], instance: str = "host-1", mi
                 if sample.name == LAST_MESSAGE and value:
                     first_message_time = first_message_time or value
                     value = 1 + (value - first_message_time) * SCRAPE_INTERVAL  # 0 would mean "never"
-                elif family.type in ("counter", "histogram"):
+                elif family.type in ("counter", "histogram") or sample.name == OUTAGE:
                     value *= SCRAPE_INTERVAL
                 values = series[series_name(sample, instance)]
                 values += [MISSING] * (scrape_number - len(values))
@@ -104,6 +106,8 @@ def is_increasing(name: str) -> bool:
 def _extrapolate(name: str, values: list[float], length: int) -> None:
     """Extend a series. One that only increases continues at the average rate of its last three intervals."""
     step = (values[-1] - values[-4]) / 3 if is_increasing(name) and len(values) > 3 else 0
+    if name.startswith(OUTAGE) and len(values) > 1 and values[-1] > values[-2]:
+        step = SCRAPE_INTERVAL
     values += [values[-1] + step * number for number in range(1, length - len(values) + 1)]
 
 

@@ -7,7 +7,12 @@ from math import inf
 import pytest
 
 from tests.support.alerts import needs_promtool
-from tests.support.trust.outage_stories import MetastoreOutageStory, SearcherCrashLoopStory
+from tests.support.trust.outage_stories import (
+    LastingOutageStory,
+    MetastoreOutageStory,
+    SearcherCrashLoopStory,
+    SlowRolloutStory,
+)
 from tests.support.trust.stories import WARM_UP, HealthyStory, Incident, Story
 from tests.support.trust.trial import try_seed
 
@@ -39,6 +44,8 @@ class ZoneFailureStory(HealthyStory):
         (ZoneFailureStory, 4),
         (MetastoreOutageStory, 3),
         (SearcherCrashLoopStory, 3),
+        (LastingOutageStory, 0),
+        (SlowRolloutStory, 2),
     ],
 )
 def test_alerts_and_stat_panels_match_what_really_happened(kind, seed, tmp_path):

@@ -13,9 +13,10 @@ from unittest.mock import Mock
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.exporter import MetricsExporter
-from tests.support.alerts import LAST_MESSAGE, SECOND, alert_rules, is_increasing, series_name
+from tests.support.alerts import LAST_MESSAGE, OUTAGE, SECOND, alert_rules, is_increasing, series_name
 from tests.support.prometheus import STEP, screens
 from tests.support.trust.judge import CAUSES, MARGIN, OFTEN, Judge
+from tests.support.trust.outage_stories import PagingStory
 from tests.support.trust.stories import EPOCH, LINK_FAULTS, WARM_UP
 
 ENDING = 17 * 60
@@ -28,6 +29,8 @@ MAX_NONE_READY = 240
 """After this many seconds without a ready node, a critical alert must be firing."""
 MAX_NO_METASTORE = 360
 """After the only metastore has been down or crash-looping for this many seconds, a critical alert must be firing."""
+MAX_OUTAGE = 420
+"""The same for any other node that stays down, or role that is out of service. It allows for one scrape per minute."""
 LATE_START = 100
 """How many seconds into an outage of the metastore we start a second exporter."""
 
@@ -66,6 +69,9 @@ def mistakes(simulation, view, capture):
     yield from _missed_pages("no metastore", _metastore_outages(story), MAX_NO_METASTORE, seen)
     yield from _pages_missed_by_late_exporter(story, capture, interval)
     yield from _needless_pages(story, view, seen)
+    if isinstance(story, PagingStory):
+        yield from _wrong_pages(story, view, seen, "one exporter")
+        yield from _wrong_pages(story, view, _screens_with_restart(story, capture, in_story), "a restarted exporter")
 
     checks = [end + MAX_AGE, end + MAX_DELAY, end + ENDING]
     yield from _stale_values("ChitchatSilent", *watch(scrapes, checks).values())
@@ -102,7 +108,19 @@ def _extrapolated(scrapes, end, second):
         if name.startswith(LAST_MESSAGE):
             rate = 1
         scrape[name] += rate * (second - end)
+    for name in scrape:
+        if name.startswith(OUTAGE) and scrape[name] > scrapes[end - 60].get(name, 0):
+            scrape[name] += second - end
     return scrape
+
+
+def _screens_with_restart(story, capture, scrapes):
+    """Return the screens if the exporter is down for 30 s, either once a page is due or early in a rollout."""
+    stopped = round(story.outage_start + MAX_OUTAGE - WARM_UP) if story.outage_start else LATE_START
+    started = stopped + 30
+    before = {second: scrape if second <= stopped else {} for second, scrape in scrapes.items()}
+    after = dict(_scrapes(capture, [second for second in scrapes if second > started], started))
+    return screens(capture.parent, _series(before | after), range(STEP, story.end - WARM_UP, STEP))
 
 
 def _series(scrapes):
@@ -187,6 +205,20 @@ def _pages_missed_by_late_exporter(story, capture, interval):
         series = _series(dict(_scrapes(capture, seconds, started)))
         seen = screens(capture.parent, series, range(seconds[0], end, STEP))
         yield from _missed_pages("a new exporter has seen no metastore", [(start, until)], MAX_NO_METASTORE, seen)
+
+
+def _wrong_pages(story, view, seen, exporter):
+    """A lasting outage must page until the story ends, and a rollout must never page."""
+    affected = [machine for incident in (*story.faults, *story.routine) for machine in incident.machines]
+    loses_own_node = all(machine in affected for machine in view.machines)
+    if story.outage_start:
+        if not loses_own_node:  # otherwise, the exporter only gets glimpses of the cluster
+            yield from _missed_pages(f"{exporter}: outage", [(story.outage_start, story.end)], MAX_OUTAGE, seen)
+        return
+    in_story = [screen for second, screen in seen.items() if WARM_UP + second < story.end]
+    for alert in sorted(set().union(*map(_critical_alerts, in_story))):
+        if not (loses_own_node and alert == "ChitchatSilent"):
+            yield "needless page", f"{exporter}: {alert}"
 
 
 def _needless_pages(story, view, seen):

@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks which nodes can stand in for a metastore, and when a whole role counts as crash-looping."""
+
+import pytest
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.member_history import Lifetime
+from scapy_chitchat.diagnosis.roles import Roles
+
+NOW = 500
+
+
+def generation(node, first=1, last=NOW):
+    """Return one run of a node, which is given as NAME, or as NAME=SERVICES if its keys were captured."""
+    name, _, services = node.partition("=")
+    return Lifetime(name, services=services, first=first * SECOND, last=last * SECOND, is_gone=last < NOW)
+
+
+@pytest.mark.parametrize(
+    ("lost", "survivor", "is_last"),
+    [
+        ("metastore-2", "metastore-1", False),
+        ("metastore-2=metastore", "metastore-1", False),
+        ("metastore-2", "vm1=metastore,searcher", False),
+        ("metastore-east-0", "metastore-west-0", False),
+        ("metastore-1", "searcher-1", True),
+        ("vm1=metastore", "vm2", True),
+        ("vm1=metastore", "metastore-2=searcher", True),
+        ("vm1=metastore", "vm2=metastore_read_replica", True),
+        ("metastore-test-metastore-0", "metastore-test-indexer-0", True),
+    ],
+)
+def test_metastore_is_the_last_one_unless_another_is_known_by_its_keys_or_name(lost, survivor, is_last):
+    member = generation(lost, last=100)
+    roles = Roles([member, generation(survivor)])
+    assert roles.is_last_metastore(member, 100 * SECOND, NOW * SECOND) == is_last
+
+
+@pytest.mark.parametrize(
+    ("other", "expected"),
+    [
+        pytest.param(generation("b=searcher"), [(100, NOW)], id="only another role is up"),
+        pytest.param(generation("b=indexer", last=150), [(150, NOW)], id="the other node died later"),
+        pytest.param(generation("a=indexer", first=450), [(100, 450)], id="just restarted"),
+        pytest.param(generation("a=indexer", first=400), [], id="recovered"),
+        pytest.param(generation("b=indexer,searcher"), [], id="another node has the service"),
+        pytest.param(generation("b"), [], id="another node may have the service"),
+    ],
+)
+def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expected):
+    crashing = [generation("a=indexer", first, last) for first, last in ((1, 100), (110, 120), (200, 210))]
+    loops = Roles([*crashing, other]).crash_loops(NOW * SECOND)
+    assert [(since // SECOND, until // SECOND) for since, until in loops] == expected
