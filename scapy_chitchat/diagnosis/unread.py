@@ -56,14 +56,6 @@ def _count_cut(reach: Reach, counters: Counters, since: float = -inf, until: flo
     return cut_deltas + filtered_messages(counters, since, until)
 
 
-def _is_filtered_loss(incident: Incident, span: Span, reach: Reach, counters: Counters) -> bool:
-    """Return whether a port filter could account for half of an incident's lost requests in one of its spans."""
-    since, until = span
-    links = {link for episode in incident.episodes for link in episode.links}
-    lost = sum(since <= time <= until and (source, to) in links for time, source, to in reach.past.losses)
-    return 2 * filtered_messages(counters, since - DETECTION_LAG, until) >= max(lost, 1)
-
-
 def _is_unproven(incident: Incident, reach: Reach, counters: Counters) -> bool:
     """Return whether the truncated messages could explain an incident away."""
     since, _ = incident.spans[0]
@@ -71,10 +63,11 @@ def _is_unproven(incident: Incident, reach: Reach, counters: Counters) -> bool:
         return True
     main = incident.main
     if main.kind == "lossy":
-        if main.holds_up_keys or filtered_messages(counters) < MANY_REQUESTS:
-            return False
-        return all(_is_filtered_loss(incident, span, reach, counters) for span in incident.spans)
-    is_truncated = _count_cut(reach, counters, since - DETECTION_LAG, incident.until or inf) > 0
+        filtered = filtered_messages(counters, main.since - DETECTION_LAG, main.until or inf)
+        return filtered >= MANY_REQUESTS and not main.holds_up_keys
+    # A node sends its role when it starts, and may announce its shutdown minutes ahead, so its exit has a long prelude.
+    starts = [outage.member.first for outage in main.outages if outage.member in reach.past.unread_changes]
+    is_truncated = _count_cut(reach, counters, min([since, *starts]) - DETECTION_LAG, incident.until or inf) > 0
     if not is_truncated or reach.is_quickwit is False or incident.severity == "note":
         return False
     behind = [member for member, changes in reach.past.unread_changes.items() if changes == "latest"]

@@ -51,3 +51,9 @@ def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expe
     crashing = [generation("a=indexer", first, last) for first, last in ((1, 100), (110, 120), (200, 210))]
     loops = Roles([*crashing, other]).crash_loops(NOW * SECOND)
     assert [(since // SECOND, until // SECOND) for since, until in loops] == expected
+
+
+@pytest.mark.parametrize(("names", "is_loop"), [("abcdefgh", False), ("abababab", True)], ids=["rollouts", "restarts"])
+def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(names, is_loop):
+    runs = [generation(f"{name}=indexer", 1 + 60 * number, 80 + 60 * number) for number, name in enumerate(names)]
+    assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop

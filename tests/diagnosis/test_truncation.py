@@ -152,7 +152,7 @@ def blocked_link():
 
 @pytest.mark.parametrize(
     ("offset", "fragments", "clock_error", "is_reported"),
-    [(-30, 500, 0, True), (-10, 500, 0, False), (5, 500, 0, False), (5, 10, 0, True), (-60, 500, 60, False)],
+    [(-30, 500, 0, True), (-10, 500, 0, False), (5, 10, 0, False), (5, 9, 0, True), (-60, 500, 60, False)],
     ids=["long before", "shortly before", "during", "too few", "wrong clock"],
 )
 def test_loss_is_only_withheld_if_lone_fragments_could_explain_it(
@@ -169,3 +169,8 @@ def test_loss_is_only_withheld_if_lone_fragments_could_explain_it(
 def test_blocked_link_is_reported_long_after_a_port_filter_cut_some_values():
     problems = analyze_captures(ROOT / "tests/diagnosis/captures/blocked-link.pcap.xz").problems
     assert "lossy" in {problem.kind for problem in problems}
+
+
+def test_exit_is_not_reported_if_its_announcement_was_cut_long_before():
+    analysis = analyze_captures(ROOT / "tests/diagnosis/captures/drain-announcement-cut.pcap.xz")
+    assert (analysis.ok, analysis.problems) == (False, [])
