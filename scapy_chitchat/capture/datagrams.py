@@ -30,9 +30,10 @@ from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
 from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
-from scapy_chitchat.capture.udp_finder import MAGIC_BYTES, Encapsulation, UdpFinder, UdpPacket
+from scapy_chitchat.capture.udp_finder import Encapsulation, UdpFinder, UdpPacket
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
+from scapy_chitchat.wire.headers import MAGIC_BYTES
 
 NO_FRAME = Frame(0, 0, 0, 0, b"", 0)
 """A placeholder for the previous frame until one has been read."""

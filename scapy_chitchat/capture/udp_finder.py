@@ -45,12 +45,10 @@ from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, 
 from scapy_chitchat.capture.reassembly import Piece, Reassembler
 from scapy_chitchat.net.addresses import address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
-from scapy_chitchat.wire.protocol import MAGIC
+from scapy_chitchat.wire.headers import MAGIC_BYTES
 
 MAX_TUNNELS = 8
 """The deepest nesting of tunnels that we follow. It limits the work that a crafted frame can cause."""
-MAGIC_BYTES = MAGIC.to_bytes(2, "little")
-"""The two bytes that every chitchat message starts with."""
 
 
 class Encapsulation(NamedTuple):

@@ -167,7 +167,7 @@ class OutageRules:
 
     def _repeated_restarts(self) -> Iterator[Episode]:
         """Report all the nodes that keep restarting as one episode."""
-        faults = self._repeated_faults(outcome="restarted", group_by=self._name_of)
+        faults = self._repeated_faults(outcome="restarted", group_by=attrgetter("member.node_id"))
         if faults:
             yield self._claim_faults(faults, kind="restarted", words=wording.restarted_often)
 
@@ -316,9 +316,6 @@ class OutageRules:
             yield self._pool.claim_silence(outages, severity="warning")
 
     # --- selecting and grouping outages ---
-
-    def _name_of(self, outage: Outage) -> str:
-        return outage.member.node_id
 
     def _role_of(self, outage: Outage) -> Role:
         return self._roles.of(outage.member)

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
-from scapy_chitchat.capture import notes
+from scapy_chitchat.capture import CapturedMessage, notes
 from scapy_chitchat.capture.files.remote import is_remote
 from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, require_extra, worker_errors
 from scapy_chitchat.cli.declarations import Command, Option
@@ -24,7 +24,6 @@ from scapy_chitchat.util.cpus import cores
 from scapy_chitchat.util.text import one_line
 
 if TYPE_CHECKING:
-    from scapy_chitchat.capture import CapturedMessage
     from scapy_chitchat.export.exporting import TableExporter
     from scapy_chitchat.export.writer import Writer
 
