@@ -20,6 +20,7 @@ from tools.reference import (
     metrics,
     options,
     python,
+    scapy_layers,
     wireshark,
 )
 
@@ -31,6 +32,7 @@ PAGES = {
     "options.md": options.page,
     "python.md": python.page,
     "python-advanced.md": python.advanced_page,
+    "scapy.md": scapy_layers.page,
     "exit-codes.md": exit_codes.page,
     "json.md": json_keys.page,
     "columns.md": columns.page,

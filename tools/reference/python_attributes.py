@@ -133,8 +133,13 @@ def _attribute(cls: type, name: str) -> Attribute:
     return Attribute(name, display_type(annotation, cls), " ".join(text.split()))
 
 
+def computed_fields(layer: type[Packet]) -> list[str]:
+    """Return the names of the fields that a layer fills in by itself, such as lengths and tags."""
+    return [field.name for field in layer.fields_desc if field.default is None or isinstance(field, TagField)]
+
+
 def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:
-    computed = [field.name for field in layer.fields_desc if field.default is None or isinstance(field, TagField)]
+    computed = computed_fields(layer)
     descriptions = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
     names = [field.name for field in layer.fields_desc]
     if issubclass(layer, AboutNode):

@@ -43,14 +43,14 @@ def constructor(name: Name) -> str:
     """Return the signature of a class, or an empty string if users don't create it."""
     cls = name.thing
     if issubclass(cls, Packet):
-        parameters = [f"{field.name}={_format_default(field.default)}" for field in cls.fields_desc]
+        parameters = [f"{field.name}={format_default(field.default)}" for field in cls.fields_desc]
         if issubclass(cls, AboutNode):
             parameters.append("gossip_advertise_addr=None")
     elif has_own_init(cls):
         return function_signature(name.name, cls.__init__)
     elif issubclass(cls, AnsweringMachine):  # Scapy passes the constructor's keywords on to parse_options
         _, *options = inspect.signature(cls.parse_options).parameters.values()
-        parameters = ["*", *(f"{option.name}={_format_default(option.default)}" for option in options), "**kwargs"]
+        parameters = ["*", *(f"{option.name}={format_default(option.default)}" for option in options), "**kwargs"]
     elif name.is_input:
         parameters = list(_data_class_parameters(cls, name.member_names()))
     else:
@@ -72,7 +72,7 @@ def function_signature(title: str, function: Any) -> str:
         for index, default in enumerate(defaults):
             if default and _CONSTANT_NAME.search(ast.unparse(default)):  # readers can't look up a private constant
                 value = eval(ast.unparse(default), inspect.unwrap(function).__globals__)
-                defaults[index] = ast.Name(_format_default(value))
+                defaults[index] = ast.Name(format_default(value))
     parameters = ast.unparse(arguments).replace("lambda :", "lambda:")  # Python 3.10 adds the space
     parameters = parameters.replace("'", '"')
     result = display_type(ast.unparse(definition.returns), function)
@@ -93,10 +93,10 @@ def _data_class_parameters(cls: type, public_names: list[str]) -> Iterator[str]:
             yield "*"
         for param in group:
             default = factory_defaults.get(param.name, param.default)
-            yield param.name if default is param.empty else f"{param.name}={_format_default(default)}"
+            yield param.name if default is param.empty else f"{param.name}={format_default(default)}"
 
 
-def _format_default(default: object) -> str:
+def format_default(default: object) -> str:
     """Return a default value as Python code. An options object such as ``Pace()`` is shown without arguments."""
     if isinstance(default, Enum):
         return repr(default.value)

@@ -33,7 +33,7 @@ def anchor(title: str) -> str:
 
 def link(text: str, target: Name, source: Name) -> str:
     """Return a link to the entry of ``target``, for use in the entry of ``source``."""
-    page = "" if _page_of(target) == _page_of(source) else _page_of(target)
+    page = "" if page_of(target) == page_of(source) else page_of(target)
     return f"[{text}]({page}#{anchor(heading(target))})"
 
 
@@ -52,7 +52,8 @@ def find_name(word: str) -> Name | None:
     return next((name for name in SHOWN if name.name == word), None)
 
 
-def _page_of(name: Name) -> str:
+def page_of(name: Name) -> str:
+    """Return the file name of the page that describes a name."""
     return "python.md" if any(name in names for names in EVERYDAY.values()) else "python-advanced.md"
 
 
