@@ -8,9 +8,8 @@ entry that advertises the packet's address. After a restart there may be several
 from __future__ import annotations
 
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.records.columns import Layout, are_too_large
 from scapy_chitchat.records.growth import full_size
-from scapy_chitchat.records.outlines import Digest, heartbeat_of, outline
+from scapy_chitchat.records.outlines import Digest, Layout, are_too_large, heartbeat_of, outline
 from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.endpoints import Direction
 

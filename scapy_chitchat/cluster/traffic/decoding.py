@@ -17,11 +17,10 @@ from scapy_chitchat.cluster.traffic.digests import Digest, Places
 from scapy_chitchat.records.checks import FATAL, delta_remarks
 from scapy_chitchat.records.classes import KeyValueOp, Syn, SynAck
 from scapy_chitchat.records.codec import decode, encode
-from scapy_chitchat.records.columns import Layout, are_too_large
 from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import Digest as DigestOutline
-from scapy_chitchat.records.outlines import Outline, operations, outline
+from scapy_chitchat.records.outlines import Layout, Outline, are_too_large, operations, outline
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.wire.headers import has_unknown_type
 
