@@ -59,14 +59,18 @@ def run_package(package: str, *, collect_only: bool) -> Result:
 
 
 def read_skip_reasons(report: Path) -> list[str]:
-    """Return the reason for each skip in a JUnit report."""
+    """Return the reason for each skip in a JUnit report. If a whole file was skipped, the reason names it."""
     reasons = []
-    for skip in ElementTree.parse(report).iter("skipped"):
+    for case in ElementTree.parse(report).iter("testcase"):
+        skip = case.find("skipped")
+        if skip is None:
+            continue
         if skip.get("type") == "pytest.skip":
             reasons.append(skip.attrib["message"])
         elif skip.get("message") == "collection skipped":
             library = (skip.text or "").partition("could not import '")[2].partition("'")[0]
-            reasons.append(f"whole files that need the {library} library" if library else f"a whole file: {skip.text}")
+            why = f"the {library} library is not installed" if library else skip.text
+            reasons.append(f"all of {case.attrib['name'].replace('.', '/')}.py: {why}")
     return reasons
 
 

@@ -10,9 +10,12 @@ from scapy_chitchat.capture import CaptureFile, Counters
 from scapy_chitchat.capture.counters import count_fragment, filtered_messages
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.member_history import Past
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.diagnosis.unread import is_unread
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.watch.backend.verdict import Level
@@ -174,3 +177,16 @@ def test_blocked_link_is_reported_long_after_a_port_filter_cut_some_values():
 def test_exit_is_not_reported_if_its_announcement_was_cut_long_before():
     analysis = analyze_captures(ROOT / "tests/diagnosis/captures/drain-announcement-cut.pcap.xz")
     assert (analysis.ok, analysis.problems) == (False, [])
+
+
+def test_occasional_loss_of_a_later_fragment_is_not_taken_for_a_port_filter():
+    counters = Counters()
+    for offset, data in [(0, MESSAGE)] * 100 + [(1480, b"rest")] * 99:
+        count_fragment(counters, offset, data)
+    assert filtered_messages(counters) == 0
+
+
+@pytest.mark.parametrize(("since", "expected"), [(65, True), (81, False)])
+def test_brief_fault_is_only_withheld_just_after_unreadable_digests(since, expected):
+    reach = Reach(ended=200 * SECOND, silence=10 * SECOND, past=Past(unread=[(30 * SECOND, 60 * SECOND)]))
+    assert is_unread(since * SECOND, 85 * SECOND, reach) == expected

@@ -296,3 +296,12 @@ def test_parse_address_mapping_returns_canonical_addresses():
 def test_canonical_address_rejects_an_invalid_address_or_port(text):
     with pytest.raises(ValueError, match=r"port|address"):
         canonical_address(text)
+
+
+@pytest.mark.usefixtures("frozen_time")
+def test_new_generations_keep_their_order_in_every_pass_if_the_newer_one_is_seen_first():
+    rewriter = Rewriter(Rewriting(new_generation=True))
+    for _ in range(3):
+        newer, older = (rewriter.new_id(MEMBER_ID._replace(generation_id=old)) for old in (NOW - 5, NOW - 600))
+        assert older.generation_id < newer.generation_id
+        rewriter.next_pass()

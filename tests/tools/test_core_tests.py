@@ -5,6 +5,8 @@ import pytest
 
 from tools import core_tests
 
+SAMPLE = "tests/net/test_sample.py"
+
 
 @pytest.fixture
 def run_file(tmp_path, monkeypatch):
@@ -32,7 +34,9 @@ def test_package_fails_unless_all_its_tests_have_passed(run_file, body):
     ("source", "reason"),
     [
         pytest.param("def test_it(): pytest.skip('no tshark')", "no tshark", id="one test"),
-        pytest.param("pytest.importorskip('absent')", "whole files that need the absent library", id="whole file"),
+        pytest.param(
+            "pytest.importorskip('absent')", f"all of {SAMPLE}: the absent library is not installed", id="whole file"
+        ),
     ],
 )
 def test_skip_passes_and_is_reported_with_its_reason(run_file, source, reason):

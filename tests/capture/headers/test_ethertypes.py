@@ -15,7 +15,9 @@ from tests.support.encapsulations import (
     IPV6_PACKET,
     MPLS_LABEL_100,
     SNAP_IPV4,
+    VXLAN_42,
     over_ethernet,
+    over_udp,
 )
 from tests.support.packets import SYN
 from tests.support.small_captures import read_frame
@@ -149,3 +151,10 @@ def test_fits_ip_accepts_a_packet_only_if_its_last_byte_is_there(packet):
 )
 def test_fits_ip_rejects_an_invalid_header(data):
     assert not fits_ip(data, offset=0)
+
+
+def test_pseudowire_without_a_control_word_is_found_inside_vxlan_on_an_unusual_port():
+    inner_frame = bytes.fromhex("001122334455") + ETHERNET_FRAME[6:]  # it starts like a control word
+    pseudowire = bytes(over_ethernet(MPLS, MPLS_LABEL_100, inner_frame))
+    datagram, _ = read_frame(over_udp(5000, VXLAN_42, pseudowire))
+    assert datagram.data == SYN

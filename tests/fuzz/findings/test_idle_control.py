@@ -194,3 +194,11 @@ def test_control_is_repeated_if_another_crash_ends_it_early():
     results = iter([OwnFailure(exit_, age=1.8), OwnFailure(panic, age=2.1)])
     with pytest.raises(FailsAloneError):
         IdleControl().run(sample_finding(group=panic.group, kind="panic"), 2.0, lambda age: next(results))
+
+
+def test_late_crash_of_an_idle_node_does_not_excuse_an_early_one():
+    control = IdleControl(own_failures={LATE_PANIC.group: OwnFailure(LATE_PANIC, age=60.0)})
+    finding = sample_finding(group=LATE_PANIC.group, kind="panic")
+    control.run(finding, 2.0, watch=lambda age: None)
+    with pytest.raises(FailsAloneError):
+        control.run(finding, 59.0, watch=lambda age: None)
