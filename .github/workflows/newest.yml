@@ -10,7 +10,12 @@ permissions:
   contents: read
 
 jobs:
-  newest:
+  weekly:
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [newest, plugin]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
@@ -21,4 +26,4 @@ jobs:
       - uses: actions/checkout@v7
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run newest
+      - run: .ci/run ${{ matrix.stage }}

@@ -1,11 +1,15 @@
-# The checks for each push and pull request. On Linux they are the stages of .ci/run, which you can also run yourself.
+# The checks for each pull request, and for main. On Linux they are the stages of .ci/run, which you can also run yourself.
 name: Tests
 
 on:
   push:
-    branches: ["**"]
+    branches: [main] # other branches are checked through their pull requests
   pull_request:
   workflow_call: # release.yml runs these checks on a tag
+
+concurrency:
+  group: tests-${{ github.ref }}
+  cancel-in-progress: true
 
 permissions:
   contents: read
