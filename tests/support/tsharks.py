@@ -292,14 +292,20 @@ def all_tsharks() -> list[Any]:
     ]
 
 
-def all_compiled() -> list[Any]:
-    """Return a test parameter for each tshark with the C plugin. It's skipped where the plugin can't be built."""
+def all_compiled(*, mark_repeats: bool = True) -> list[Any]:
+    """Return a test parameter for each tshark with the C plugin. It's skipped where the plugin can't be built.
+
+    Every test of the plugin runs in the last tshark, so ``mark_repeats`` marks the others as ``second_plugin``.
+    """
     parameters = []
-    for parameter in all_tsharks():
+    tsharks = all_tsharks()
+    for parameter in tsharks:
         (with_lua,) = parameter.values
         tshark = with_lua and Tshark(with_lua.folder, in_c=True)
         skip_reason = c_plugin_skip_reason(tshark.command_prefix()) if tshark else program_skip_reason("tshark")
         marks = [pytest.mark.skip(reason=skip_reason)] if skip_reason else []
+        if mark_repeats and parameter is not tsharks[-1]:
+            marks.append(pytest.mark.second_plugin)
         parameters.append(pytest.param(tshark, id=str(tshark), marks=[pytest.mark.long, *marks]))
     return parameters
 

@@ -17,7 +17,7 @@ from scapy_chitchat.wireshark import profile
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support import PCAPS
 from tests.support.dissecting import matching_frames, write_excerpt
-from tests.support.tsharks import error_lines, every_c_dissector, every_tshark, world_readable_folder
+from tests.support.tsharks import all_compiled, error_lines, every_tshark, world_readable_folder
 
 BUTTONS = {display_filter.label: display_filter.button for display_filter in FILTERS}
 
@@ -161,7 +161,7 @@ def build_filter_checker(tshark):
     return program
 
 
-@every_c_dissector  # for its skip condition, since the checker needs the same headers
+@pytest.mark.parametrize("tshark", all_compiled(mark_repeats=False))  # the checker needs the same headers as the plugin
 def test_every_filter_compiles_without_warnings(tshark):
     """tshark accepts deprecated syntax, which turns the filter bar in the GUI yellow."""
     ours = [*BUTTONS.values(), *(example.condition for example in FILTERS), *(rule for _, rule, _ in COLOURS)]
