@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests that the command output shown in the README and the manual is up to date.
+"""Tests ``tools.examples``, with which ``.ci/run lint`` checks the command output shown in the README and the manual.
 
-``tools.examples`` finds the code blocks that start with ``$ scapy-chitchat``, and runs their commands in a shell.
+It finds the code blocks that start with ``$ scapy-chitchat``, and runs their commands in a shell.
 """
 
 import pytest
@@ -11,18 +11,8 @@ from tools import examples
 BLOCKS = [block for page in examples.PAGES for block in examples.blocks(page.read_text("utf-8"))]
 
 
-def first_command(block):
-    return block.splitlines()[1].removeprefix("$ scapy-chitchat ")[:60]
-
-
 def test_docs_contain_command_blocks_to_check():
     assert len(BLOCKS) > 3
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("block", BLOCKS, ids=first_command)
-def test_documented_output_matches_what_the_command_prints(block):
-    assert examples.renewed(block) == block, "run python -m tools.regenerate"
 
 
 @pytest.mark.long

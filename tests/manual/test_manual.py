@@ -15,14 +15,27 @@ from tests.support.captures import STORY_PCAP
 from tests.support.commands import run
 from tests.support.namespaces import namespace
 from tests.support.programs import needs_peer, needs_programs
+from tools import examples
 
 DOCS = ROOT / "docs"
 GUIDE = DOCS / "guide.md"
 CONTRIBUTING = DOCS / "contributing.md"  # left out, because its commands run the tests
+
+
+def without_generated_examples(page):
+    """Return a page's text without the blocks that ``.ci/run lint`` already runs and compares exactly."""
+    text = page.read_text("utf-8")
+    if page in examples.PAGES:
+        for block in examples.blocks(text):
+            if not re.search(r" -[ow] ", block):  # later examples may need the files that it writes
+                text = text.replace(block, "")
+    return text
+
+
 OTHER_PAGES_WITH_EXAMPLES = [
     page
     for page in (ROOT / "README.md", *sorted(DOCS.glob("*.md")), DOCS / "reference" / "wireshark-analysis.md")
-    if page not in (GUIDE, CONTRIBUTING) and any(runnable_blocks(page.read_text("utf-8")))
+    if page not in (GUIDE, CONTRIBUTING) and any(runnable_blocks(without_generated_examples(page)))
 ]
 
 
@@ -68,8 +81,9 @@ def test_the_guide_works_without_rust(follow_page):
 @needs_peer
 @needs_programs("tshark", "tcpdump", "jq")
 @pytest.mark.parametrize("page", OTHER_PAGES_WITH_EXAMPLES, ids=lambda page: page.name)
-def test_examples_on_a_page_work_as_printed(follow_page, page):
-    result = follow_page(page, "--quick")
+def test_examples_on_a_page_work_as_printed(follow_page, page, tmp_path):
+    (tmp_path / page.name).write_text(without_generated_examples(page), "utf-8")
+    result = follow_page(tmp_path / page.name, "--quick")
     assert result.returncode == 0, result.stdout
 
 

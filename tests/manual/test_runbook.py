@@ -6,6 +6,7 @@ People only start investigating after something has gone wrong, so each command 
 
 import re
 import shlex
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -98,6 +99,11 @@ def test_every_runbook_symptom_has_a_test():
     assert set(runbook()) == {incident.symptom for incident in INCIDENTS} | {NOT_READY, GOSSIP_STOPPED}
 
 
+@cache
+def output_when_healthy(*command):
+    return run(*command, PCAPS / "quickwit-healthy.pcap.gz").stdout
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("incident", INCIDENTS, ids=lambda incident: f"{incident.symptom} {incident.capture.name}")
 def test_runbook_command_finds_a_fault_that_began_before_the_capture(incident, tmp_path):
@@ -105,7 +111,7 @@ def test_runbook_command_finds_a_fault_that_began_before_the_capture(incident, t
     output_of("read", "--stats", "--since", f"+{incident.start_second}", "-w", late_capture, incident.capture)
     *command, _example_file_name = shlex.split(runbook()[incident.symptom])
     with_fault = run(*command, late_capture).stdout
-    without_fault = run(*command, PCAPS / "quickwit-healthy.pcap.gz").stdout
+    without_fault = output_when_healthy(*command)
     for pattern in incident.expected:
         assert re.search(pattern, with_fault), with_fault
         assert not re.search(pattern, without_fault)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests the Lua file that ``wireshark generate`` assembles, and that the committed copy is up to date.
+"""Tests the Lua file that ``wireshark generate`` assembles.
 
-This is the only test that reads lua/chitchat.lua. All the others generate the dissector from the current source.
+The tests generate it from the current source. ``.ci/run lint`` checks that lua/chitchat.lua is up to date.
 """
 
 import subprocess
@@ -12,14 +12,7 @@ from scapy_chitchat.wireshark import dissector
 from tests.support.captures import FIVE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.programs import needs_programs, skip_unless_installed
-from tests.support.tsharks import LUA_DISSECTOR, current_lua_dissector, every_dissector
-
-
-def test_committed_lua_dissector_is_up_to_date():
-    committed = LUA_DISSECTOR.read_text("utf-8")
-    assert committed.splitlines(keepends=True) == dissector.lua().splitlines(keepends=True), (
-        "run: python -m tools.regenerate lua"
-    )
+from tests.support.tsharks import current_lua_dissector, every_dissector
 
 
 def test_generate_prints_the_dissector():
