@@ -66,23 +66,35 @@ def compute_metrics(capture):
     assert families(tally, Counters(), dropped=0, now=tally.last, per_node=True)
 
 
+REPORT, STATE_TABLES = command("report -o OUT.html"), command("state")
 ANALYZERS = [
     command("diagnose"),
     command("state --json"),
     command("timeline"),
-    command("report -o OUT.html"),
+    REPORT,
     compute_metrics,
 ]
 ALL_READERS = [
     command("read"),
     command("read --json"),
     command("read --summary"),
-    command("state"),
+    STATE_TABLES,
     command("export --jobs 1 -o OUT"),
     command("replay --to-loopback --fill-gaps -w OUT.pcapng"),
     dissect_with_scapy,
     *ANALYZERS,
 ]
+
+NOTHING_NEW_TO_DRAW = {
+    "unsorted-members",
+    "duplicate-members",
+    "falling-generations",
+    "non-ascii-keys",
+    "blocks",
+    "last-version-falls",
+    "last-byte-missing",
+}
+"""These shapes only reorder, repeat, re-encode or damage the items of another, so the two slowest readers skip them."""
 
 
 # --- counting lines ---
@@ -138,6 +150,8 @@ def test_work_of_findings_grows_linearly_with_message_size(shape, tmp_path):
 def test_work_of_every_command_grows_linearly_with_message_size(shape, tmp_path):
     small, large = small_and_large_capture(tmp_path, shape)
     for reader in ALL_READERS:
+        if reader in (REPORT, STATE_TABLES) and shape in NOTHING_NEW_TO_DRAW:
+            continue
         assert_linear(count_executed_lines(reader, small), count_executed_lines(reader, large))
 
 

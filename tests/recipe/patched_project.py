@@ -13,6 +13,7 @@ import traceback
 
 import pytest
 
+from scapy_chitchat.wireshark.c import plugin
 from tests.support import ROOT
 from tests.support.commands import output_of
 from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
@@ -82,6 +83,7 @@ class PatchedProject:
 
 
 def serve():
+    plugin.FLAGS += ("-O0",)  # each copy compiles its own C plugin, and this takes a third of the time
     replies = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # so that stray output can't corrupt the replies
     while sys.stdin.buffer.peek():

@@ -94,9 +94,15 @@ def test_plugin_in_the_personal_folder_decodes_messages(tshark):
 # --- installing ---
 
 
+@pytest.fixture
+def unoptimized(monkeypatch):
+    """Compile in a third of the time."""
+    monkeypatch.setattr(plugin, "FLAGS", (*plugin.FLAGS, "-O0"))
+
+
 @pytest.mark.long
 @needs_headers
-def test_lua_and_c_plugins_coexist_and_uninstall_removes_both(tmp_path, without_tshark):
+def test_lua_and_c_plugins_coexist_and_uninstall_removes_both(tmp_path, without_tshark, unoptimized):
     output_of("wireshark", "install", "--compiled", "--folder", tmp_path)
     assert dissectors_in(tmp_path) == [f"{plugin.built_for()}/epan/{PLUGIN_NAME}", FILE_NAME]
 
@@ -143,7 +149,7 @@ def test_foreign_plugin_with_our_name_is_kept_without_force(command, tmp_path, w
 @needs_headers
 @needs_root
 @needs_programs("tshark")
-def test_install_compiled_as_root_explains_why_the_plugin_is_not_loaded(home):
+def test_install_compiled_as_root_explains_why_the_plugin_is_not_loaded(home, unoptimized):
     assert "when run as root" in output_of("wireshark", "install", "--compiled")
 
     # Older versions of tshark still load root's Lua dissector.

@@ -31,7 +31,7 @@ from tests.support.finding_examples import FINDING_EXAMPLES
 from tests.support.legacy_zstd import LEGACY_HEADERS, frame_of_version, legacy_frame
 from tests.support.mutator import Mutator
 from tests.support.releases import NEWEST
-from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, every_dissector
+from tests.support.tsharks import DISSECT_ALL_DATAGRAMS, all_tsharks, every_dissector
 from tests.support.verdicts import comparable
 
 DISSECTOR_CODES = [code for code in CODES if code not in UNSEEN]
@@ -106,7 +106,7 @@ def test_error_is_shown_for_exactly_the_messages_that_a_real_node_drops(tshark, 
             assert codes.isdisjoint(ERROR_CODES) == is_accepted, f"{codes} in {data.hex()}"
 
 
-@every_dissector
+@pytest.mark.parametrize("tshark", all_tsharks()[:1])  # the quick version of the tests above
 def test_experts_match_findings_on_every_tenth_recorded_message(tshark, accepted_by_node, tmp_path):
     assert_experts_match_findings(tshark, list(accepted_by_node)[::10], tmp_path)
 

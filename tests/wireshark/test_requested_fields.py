@@ -60,11 +60,18 @@ def samples(tmp_path):
     return write_datagrams(tmp_path / "samples.pcap", [*sample_messages(0), *sample_messages(1)])
 
 
+def item_count(data):
+    fields = Chitchat(data).payload.fields
+    return sum(len(fields.get(name) or ()) for name in ("digest", "delta"))
+
+
 @pytest.fixture(scope="module")
 def many_samples(tmp_path_factory):
+    """Messages with thousands of items are left out, because just two of them would take most of the time."""
     mutated = [data[:1400] for _, data in itertools.islice(Mutator(seed=5), 300)]
+    small = [data for data in mutated if item_count(data) < 1000]
     path = tmp_path_factory.mktemp("samples") / "many.pcap"
-    return write_datagrams(path, [*sample_messages(0), *sample_messages(1), *mutated])
+    return write_datagrams(path, [*sample_messages(0), *sample_messages(1), *small])
 
 
 def field_names(tshark):

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import Chitchat, read_messages
+from scapy_chitchat import Chitchat, findings, read_messages
 from scapy_chitchat.wire.protocol import MAGIC
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
@@ -53,8 +53,17 @@ def test_wiregasm_shows_the_same_fields_as_scapy_for_a_capture(tmp_path):
         assert first_difference(shown[message.frame], expected) == "", f"frame {message.frame}"
 
 
+def one_of_each_kind(messages):
+    """Return one message for each combination of version, type and findings."""
+    by_kind = {}
+    for data in messages:
+        codes = tuple(finding.code for finding in findings(data))
+        by_kind.setdefault((data[2:4], codes), data)
+    return list(by_kind.values())
+
+
 def test_wiregasm_shows_the_same_fields_as_scapy_for_malformed_messages(verdicts, tmp_path):
-    messages = [bytes.fromhex(row["hex"]) for row in verdicts]
+    messages = one_of_each_kind(bytes.fromhex(row["hex"]) for row in verdicts)  # Wiregasm is slow; tshark gets them all
 
     shown = leaves_in_wiregasm(write_datagrams(tmp_path / "verdicts.pcap", messages))
 

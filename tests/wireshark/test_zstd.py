@@ -23,11 +23,12 @@ from tests.support.programs import skip_unless_installed
 
 ZSTD_LUA = ROOT / "scapy_chitchat" / "wireshark" / "lua" / "zstd.lua"
 DRIVER = Path(__file__).with_name("zstd_driver.lua")
-INTERPRETERS = [
+MAIN_INTERPRETERS = [
     "lua5.2",  # only has floating-point numbers
     "lua5.4",  # has integers too
-    *(pytest.param(name, marks=pytest.mark.long) for name in ("lua5.1", "luajit", "lua5.3")),
 ]
+OTHER_INTERPRETERS = ["lua5.1", "luajit", "lua5.3"]
+INTERPRETERS = [*MAIN_INTERPRETERS, *(pytest.param(name, marks=pytest.mark.long) for name in OTHER_INTERPRETERS)]
 
 NODE_LIMIT = 65_535
 MAGIC = bytes.fromhex("28b52ffd")
@@ -48,6 +49,14 @@ class Outcome(NamedTuple):
 def lua(request):
     skip_unless_installed(request.param)
     return request.param
+
+
+def with_counts(*, few, many):
+    """Run a test with a few inputs in every interpreter, and with many in the main ones."""
+    cases = [(name, few) for name in MAIN_INTERPRETERS]
+    cases += [pytest.param(name, few, marks=pytest.mark.long) for name in OTHER_INTERPRETERS]
+    cases += [pytest.param(name, many, marks=pytest.mark.long) for name in MAIN_INTERPRETERS]
+    return pytest.mark.parametrize(("lua", "count"), cases, indirect=["lua"])
 
 
 def decompress_in_lua(lua, inputs, limit=NODE_LIMIT):
@@ -189,7 +198,7 @@ def test_frame_with_only_long_matches_round_trips(lua):
     assert decompress_in_lua(lua, [zstandard.compress(content)]) == [Outcome(True, content)]
 
 
-@pytest.mark.parametrize("count", [20, pytest.param(150, marks=pytest.mark.long)])
+@with_counts(few=20, many=150)
 def test_frames_with_many_blocks_and_random_options_are_decoded(lua, count):
     assert assert_matches_libzstd(lua, valid_frames(seed=2, count=count, max_size=NODE_LIMIT)) == [True] * count
 
@@ -415,7 +424,7 @@ def libzstd_uses_fast_huffman_decoder():
     return False
 
 
-@pytest.mark.parametrize("count", [200, pytest.param(2500, marks=pytest.mark.long)])
+@with_counts(few=200, many=2500)
 @pytest.mark.parametrize("mutate", [mutate_anywhere, mutate_blocks])
 def test_mutated_frames_get_the_verdict_and_bytes_of_libzstd(lua, mutate, count):
     if not libzstd_uses_fast_huffman_decoder():
