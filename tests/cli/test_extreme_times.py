@@ -21,7 +21,7 @@ from tests.support.capture_files import (
     udp_packet,
 )
 from tests.support.commands import run
-from tests.support.hostile_strings import FaultyCluster
+from tests.support.hostile_strings import STALLS, FaultyCluster
 from tests.support.options import ALL_OPTIONS
 from tests.support.synthetic_cluster import START_MICROSECONDS
 from tests.support.systems import needs_unix
@@ -33,11 +33,11 @@ _IF_TSOFFSET = 14
 
 
 @cache
-def packets():
-    return list(FaultyCluster("c", "abcdefg").packets())
+def packets(captured_on=None):
+    return list(FaultyCluster("c", "abcdefg", captured_on=captured_on).packets())
 
 
-def write_capture(path, start, jump_to=None, *, is_real_jump=False):
+def write_capture(path, start, jump_to=None, *, is_real_jump=False, captured_on=None):
     """Write a capture that starts at ``start``, in seconds since 1970. After 30 s, its clock goes to ``jump_to``.
 
     With ``is_real_jump``, the heartbeats jump too, so that it can't be corrected as a change of the clock.
@@ -46,7 +46,7 @@ def write_capture(path, start, jump_to=None, *, is_real_jump=False):
     blocks = [section_block()]
     for offset in offsets:
         blocks.append(interface_block(options=[(_IF_TSOFFSET, struct.pack("<q", offset))], linktype=RAW_IP))
-    for microseconds, source, destination, data in packets():
+    for microseconds, source, destination, data in packets(captured_on):
         ticks = microseconds - START_MICROSECONDS
         has_jumped = ticks >= 30 * 10**6
         if is_real_jump and has_jumped == (offsets[1] > offsets[0]):
@@ -112,7 +112,9 @@ _TESTED_DIFFERENTLY = {"watch", "fuzz run"}
 @pytest.fixture(params=EXTREMES)
 def extreme_capture(request, tmp_path, ahead_of_utc):
     start, jump_to, is_real_jump = EXTREMES[request.param]
-    return write_capture(tmp_path / "a.pcapng", start, jump_to, is_real_jump=is_real_jump)
+    # One host's traffic is much faster to analyze, but doesn't show the blocked link.
+    host = None if request.param in ("latest possible", "longest possible pause") else STALLS
+    return write_capture(tmp_path / "a.pcapng", start, jump_to, is_real_jump=is_real_jump, captured_on=host)
 
 
 def test_every_command_that_reads_captures_is_covered():

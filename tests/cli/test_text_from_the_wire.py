@@ -22,7 +22,7 @@ from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
 from tests.support.fuzzing import StubTarget, sample_finding, udp_server
-from tests.support.hostile_strings import CONTROLS, FaultyCluster, write_faulty_capture
+from tests.support.hostile_strings import CONTROLS, DIES, FaultyCluster, write_faulty_capture
 from tests.support.model_applications import virtual_time
 from tests.support.options import ALL_OPTIONS
 from tests.support.processes import run_on_terminal
@@ -46,8 +46,8 @@ def hostile_capture(tmp_path_factory):
     """Two clusters with the same hostile node IDs, and one whose node IDs are only wildcards and quotes."""
     clusters = [
         FaultyCluster(CLUSTER_ID, NODE_IDS, CONTROLS),
-        FaultyCluster(CONTROLS, NODE_IDS, "*", network=2),
-        FaultyCluster("?", ["*", "?", "'", '"', "$(x)", "a b", "[a]"], CONTROLS, network=3),
+        FaultyCluster(CONTROLS, NODE_IDS, "*", network=2, captured_on=DIES),
+        FaultyCluster("?", ["*", "?", "'", '"', "$(x)", "a b", "[a]"], CONTROLS, network=3, captured_on=DIES),
     ]
     return write_faulty_capture(tmp_path_factory.mktemp("hostile") / "hostile.pcap", *clusters)
 
@@ -112,8 +112,9 @@ def replay(capture, options, request):
 
 
 def watch(capture, options, request):
+    assert not options, "pass the new flag on to text_of_every_screen"
     watching = pytest.importorskip("tests.support.watching")
-    return watching.text_of_every_screen(capture, zone=options[0].lstrip("-") if options else "start")
+    return watching.text_of_every_screen(capture)
 
 
 def tshark_tables(capture, options, request):
@@ -194,6 +195,7 @@ NOTHING_FROM_THE_WIRE = {
 FLAGS_WITHOUT_EFFECT_ON_TEXT = {
     *("--list-interfaces", "--any-port", "--tunnels", "--no-promiscuous-mode", "-n", "-l", "-U"),
     *("--dedup", "--as-given", "--allow-remote", "--force", "--trust", "--as-captured", "--coverage"),
+    *("--utc", "--local"),
 }
 FIELDS = "cluster_id,digest.node_id,delta.node_id,delta.key,delta.value"
 NEEDED_WITH = {

@@ -12,7 +12,7 @@ from scapy_chitchat import analyze_captures
 from scapy_chitchat.cluster.results.member_history import Lifetime, Past
 from scapy_chitchat.diagnosis.commands import CommandWriter, read_between, read_from
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
-from tests.support.commands import COMMAND, run
+from tests.support.commands import run
 from tests.support.diagnosing import cluster_facts, diagnose_json, json_lines
 from tests.support.hostile_strings import CONTROLS, DIES, STALLS, FaultyCluster, write_faulty_capture
 from tests.support.systems import needs_unix
@@ -114,7 +114,7 @@ def paste(tmp_path):
 def cluster_with(name, role, cluster_id="c"):
     node_ids = list("abcdefg")
     node_ids[role] = name
-    return FaultyCluster(cluster_id, node_ids)
+    return FaultyCluster(cluster_id, node_ids, captured_on=DIES)
 
 
 def suggestion(capture, kind, cluster_id="c"):
@@ -212,13 +212,12 @@ def test_pasted_command_finds_a_capture_with_an_awkward_name(file_name, paste, t
 
 @needs_sh
 @pytest.mark.long
-def test_every_suggested_command_for_hostile_names_runs_in_a_shell(tmp_path):
+def test_every_suggested_command_for_hostile_names_runs_in_a_shell(paste, tmp_path):
     clusters = FaultyCluster("*", USABLE_NAMES[:7]), FaultyCluster(CONTROLS, UNUSABLE_NAMES[:7], network=2)
     problems = analyze_captures(write_faulty_capture(tmp_path / "a.pcap", *clusters)).problems
     assert len(problems) == 10
     for problem in problems:
-        command = problem.next.replace("scapy-chitchat", shlex.join(COMMAND), 1)
-        result = subprocess.run(["sh", "-c", command], capture_output=True)
+        result = run(*paste(problem.next))
         assert (result.returncode, bool(result.stdout)) == (0, True), (problem.next, result.stderr)
 
 

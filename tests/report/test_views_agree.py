@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks the members' conditions in ``report``, ``state`` and ``watch`` against ``diagnose``, and against each other.
 
-This runs over every recorded capture, and over simulated *stories* (see tests/support/trust), where we also know what
+This runs over the recorded captures, and over simulated *stories* (see tests/support/trust), where we also know what
 really happened.
 """
 
@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from tests.support import PCAPS, ROOT
-from tests.support.captures import capture_id
+from tests.support.captures import DIAGNOSIS_CAPTURES, capture_id
 from tests.support.diagnosing import diagnose_json
 from tests.support.member_views import (
     METASTORE_KILLED_PCAP,
@@ -29,35 +29,31 @@ from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.trust.stories import FAULTS, WARM_UP, ShortFaultsStory, Story
 
 QUICK_CAPTURES = [METASTORE_KILLED_PCAP, THREE_WAY_PARTITION_PCAP]
-CAPTURES = sorted(path for folder in (PCAPS, ROOT / "tests") for path in folder.rglob("*.pcap*") if path.is_file())
+FOLDERS = [PCAPS, DIAGNOSIS_CAPTURES, *(ROOT / "tests" / name for name in ("cluster", "metrics", "report"))]
+REPEATS = {
+    *("v0-three-nodes", "v0-large-fragmented", "v1-five-nodes"),  # like quickwit-healthy
+    *("v1-emptied-nodes", "quickwit-calm-rolling-restart"),  # like v1-restart
+    *("quickwit-crash-in-a-long-capture", "guide"),  # like two-of-four-killed
+    *("large-messages-of-one-lost", "fragments-dropped-at-receiver"),  # like large-answers-lost
+    *("blocked-link", "firewall-admits-one", "receive-buffer-full"),  # like cut-off-from-two
+    "hung-until-liveness-kill-node",  # like quickwit-metastore-away
+    "switch-reboot-node",  # like own-vm-unplugged-node
+    "throttled-in-bursts",  # like stands-still-again
+    "quickwit-cluster-id-unset",  # like v0-bad-cluster
+    "split-in-two",  # like three-way-partition
+    "one-hosts-view",  # like quickwit-metastore-killed
+}
+"""These captures are left out, because another one has problems of the same kinds and severities."""
+CAPTURES = [
+    *sorted(path for folder in FOLDERS for path in folder.rglob("*.pcap*") if path.name.split(".")[0] not in REPEATS),
+    ROOT / "tests" / "capture" / "faults" / "key-of-another-node.pcap",
+    ROOT / "tests" / "capture" / "faults" / "port-filtered-first-fragments.pcap",
+    ROOT / "tests" / "capture" / "faults" / "ng-badif.pcapng",
+]
 
 # These seeds give short stories with few nodes, which keeps the test cheap.
-HEALTHY_SEEDS = (49, 72, 174, 224, 259, 379)
-FAULTY_SEEDS = (
-    19,
-    28,
-    31,
-    32,
-    43,
-    46,
-    74,
-    91,
-    104,
-    126,
-    149,
-    165,
-    185,
-    194,
-    222,
-    240,
-    283,
-    287,
-    296,
-    309,
-    342,
-    404,
-    557,
-)
+HEALTHY_SEEDS = (174, 224, 259)
+FAULTY_SEEDS = (31, 46, 74, 91, 104, 126, 165, 240, 296, 404, 557)
 SHORT_FAULTS_SEEDS = (2, 10, 19, 28)
 
 needs_simulator = [

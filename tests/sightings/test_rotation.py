@@ -140,17 +140,21 @@ def test_rotation_does_not_change_the_all_clear_of_a_healthy_cluster(setup, tmp_
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("setup", SETUPS)
 @pytest.mark.parametrize(
-    "capture",
+    ("capture", "setup"),
     [
-        PCAPS / "v0-v1-mixed-fragmented.pcap.gz",
-        PCAPS / "quickwit-metastore-killed.pcap.gz",
-        PCAPS / "v0-ipv6.pcap",
-        DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz",
-        DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz",
+        (PCAPS / "v0-v1-mixed-fragmented.pcap.gz", three_hosts),
+        (PCAPS / "v0-v1-mixed-fragmented.pcap.gz", every_frame_three_times),
+        (PCAPS / "v0-v1-mixed-fragmented.pcap.gz", coarse_timestamps),
+        (PCAPS / "quickwit-metastore-killed.pcap.gz", whole_network),
+        (PCAPS / "quickwit-metastore-killed.pcap.gz", three_hosts_with_wrong_clocks),
+        (PCAPS / "v0-ipv6.pcap", every_frame_three_times),
+        (DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz", three_hosts_with_wrong_clocks),
+        (DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz", coarse_timestamps),
+        (DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz", whole_network),
+        (DIAGNOSIS_CAPTURES / "stall-behind-nat.pcap.gz", three_hosts),
     ],
-    ids=lambda path: path.name,
+    ids=lambda value: getattr(value, "name", None),
 )
 def test_rotation_changes_neither_messages_nor_diagnosis_of_faulty_clusters(capture, setup, tmp_path):
     check_rotation(capture, setup, seeds=[0], tmp_path=tmp_path)

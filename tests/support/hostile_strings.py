@@ -77,12 +77,23 @@ _ROUNDS = 45
 
 class FaultyCluster:
     """Seven nodes with the addresses 127.NETWORK.0.1 to 127.NETWORK.0.7, whose faults make ``diagnose`` suggest
-    ``read`` and ``timeline`` commands. Each node sets a key whose name and value are ``text``."""
+    ``read`` and ``timeline`` commands. Each node sets a key whose name and value are ``text``.
 
-    def __init__(self, cluster_id: str, node_ids: Sequence[str], text: str = "text", network: int = 1) -> None:
+    ``captured_on`` keeps only the traffic of the node with that index, which is about a quarter of the messages.
+    """
+
+    def __init__(
+        self,
+        cluster_id: str,
+        node_ids: Sequence[str],
+        text: str = "text",
+        network: int = 1,
+        captured_on: int | None = None,
+    ) -> None:
         self.cluster_id = cluster_id
         self.ids = [ChitchatId(name, 1, f"127.{network}.0.{n}:{PORT}") for n, name in enumerate(node_ids, 1)]
         self._text = text
+        self._captured_on = captured_on
         self._heartbeats = [dict.fromkeys(self.ids, 1) for _ in self.ids]
         self._versions = [dict.fromkeys(self.ids, 0) for _ in self.ids]
         """What each node knows about each generation."""
@@ -99,7 +110,11 @@ class FaultyCluster:
                 self._heartbeats[node][self.ids[node]] += 1
                 start = START_MICROSECONDS + second * INTERVAL + node * INTERVAL // count
                 for distance in (1, 2):
-                    yield from self._handshake(node, (node + distance) % count, second, start + 3 * distance * STEP)
+                    peer = (node + distance) % count
+                    # The nodes learn from a handshake even if it isn't captured.
+                    handshake = list(self._handshake(node, peer, second, start + 3 * distance * STEP))
+                    if self._captured_on in (None, node, peer):
+                        yield from handshake
 
     def _change(self, second: int) -> None:
         if second == 1:

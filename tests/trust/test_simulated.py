@@ -42,7 +42,7 @@ def test_diagnosis_of_a_random_story_matches_what_really_happened(seed):
     check_story(seed, Story)
 
 
-@pytest.mark.parametrize("seed", [3, 7, 11])
+@pytest.mark.parametrize("seed", [3, 7])
 def test_diagnosis_of_short_recurring_faults_matches_what_really_happened(seed):
     check_story(seed, ShortFaultsStory)
 

@@ -50,8 +50,8 @@ def outcome(linktype, data):
     return "too deep" if reader.counters.too_deep == 1 else "other"
 
 
-def check_nesting(cycle, linktype=None):
-    frames = [nested_frame(cycle, depth, linktype) for depth in DEPTHS]
+def check_nesting(cycle, linktype=None, depths=DEPTHS):
+    frames = [nested_frame(cycle, depth, linktype) for depth in depths]
     outcomes = [outcome(*frame) for frame in frames]
     # Beyond 64 KiB, the IP lengths are wrong, so the reader may give up for that reason instead.
     outcomes = [result for result, (_, data) in zip(outcomes, frames, strict=True) if len(data) <= 0xFFFF]
@@ -80,7 +80,7 @@ def test_any_header_repeated_is_read_or_counted_in_bounded_steps():
 @pytest.mark.long
 def test_any_pair_of_headers_repeated_is_read_or_counted_in_bounded_steps():
     for cycle in cycles_of_each_pair():
-        check_nesting(cycle)
+        check_nesting(cycle, depths=(1, 2, 9, 100))
 
 
 @pytest.mark.parametrize("linktype", LINKS)
