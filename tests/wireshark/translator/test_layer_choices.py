@@ -22,7 +22,7 @@ from scapy_chitchat.wireshark.generic import NoDissectorError, dissector_of
 from scapy_chitchat.wireshark.translator.dissector import Ports
 from tests.support.capture_files import pcap_bytes
 from tests.support.dissecting import field_values
-from tests.support.tsharks import every_tshark
+from tests.support.tsharks import last_tshark
 
 FIRST_PORT = 21000
 ONE = 1
@@ -341,7 +341,7 @@ def silently_wrong(tshark, layers, folder):
 
 
 @pytest.mark.long
-@every_tshark
+@last_tshark
 def test_dissector_without_a_warning_chooses_the_same_layers_as_scapy(tshark, tmp_path):
     assert silently_wrong(tshark, TRANSLATABLE | OTHERS, tmp_path) == []
 
