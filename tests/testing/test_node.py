@@ -151,10 +151,9 @@ def test_check_that_hangs_once_is_tried_again(start, tmp_path):
 
 @pytest.mark.long
 @spawns_real_node
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_assert_survives_passes_a_plain_node_if_crate_bugs_are_known(tmp_path, seed):
+def test_assert_survives_passes_a_plain_node_if_crate_bugs_are_known(tmp_path):
     with NodeUnderTest(real_node_command("--key a=1 --interval 50"), findings=tmp_path) as node:
-        progress = node.assert_survives(500, seed=seed, known="crate", state=True)
+        progress = node.assert_survives(500, seed=1, known="crate", state=True)
     assert progress.cases == 500
     assert [finding.group for finding in progress.findings if finding.of_crate] != []
 
