@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.records.growth import full_size
-from scapy_chitchat.records.outlines import Digest, Layout, are_too_large, heartbeat_of, outline
+from scapy_chitchat.records.outlines import Digest, heartbeat_of, outline
 from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.endpoints import Direction
 
@@ -28,7 +28,7 @@ class HeartbeatReader:
 
     def __init__(self, endpoints: NodeEndpoints) -> None:
         self._endpoints = endpoints
-        self._indexes: dict[Layout, _AddressIndex] = {}
+        self._indexes: dict[object, _AddressIndex] = {}
         """Cached by the digest's layout, which is its list of generations and rarely changes."""
         self.found_alias = False
         """Set when two networks or addresses turn out to be the same, so that held sightings need updating."""
@@ -86,7 +86,7 @@ class HeartbeatReader:
         index: _AddressIndex = {}
         for entry, generation in enumerate(layout.heads):
             index.setdefault(generation.gossip_advertise_addr, []).append(entry)
-        if len(self._indexes) >= MAX_INDEXES or are_too_large(self._indexes):
+        if len(self._indexes) >= MAX_INDEXES or layout.overfills(self._indexes):
             self._indexes.clear()
         self._indexes[layout] = index
         return index

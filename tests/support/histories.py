@@ -54,6 +54,9 @@ class StubEngine:
     def facts(self, with_past):
         return {"c": Reach("c", self.interval, ended=END * SECOND, silence=10 * self.interval, past=self.past)}
 
+    def current_facts(self, _skipped):
+        return self.facts(with_past=False)
+
 
 def diagnose_lifetimes(*members, **options):
     """Return the problems of a cluster with these members. Any keywords are passed to ``StubEngine``."""

@@ -20,7 +20,7 @@ from scapy_chitchat.records.codec import decode, encode
 from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import Digest as DigestOutline
-from scapy_chitchat.records.outlines import Layout, Outline, are_too_large, operations, outline
+from scapy_chitchat.records.outlines import Outline, operations, outline
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.wire.headers import has_unknown_type
 
@@ -90,7 +90,7 @@ class Roster(dict[tuple[str, int, str], int]):
         """The ChitchatId of each generation, by its number."""
         self.by_address: dict[str, list[int]] = {}
         """The generations that advertise an address."""
-        self._layouts: dict[Layout, _ColumnPlan] = {}
+        self._layouts: dict[object, _ColumnPlan] = {}
         self._shared_places: dict[tuple[int, ...], Places] = {}
         """One ``Places`` object per order of generations, so that digests.py can compare orders with ``is``."""
         self._sections = Sections(self)
@@ -140,7 +140,7 @@ class Roster(dict[tuple[str, int, str], int]):
 
     def _add_layout(self, outlined: DigestOutline) -> _ColumnPlan:
         layout, _ = outlined
-        if len(self._layouts) >= _MAX_LAYOUTS or are_too_large(self._layouts):
+        if len(self._layouts) >= _MAX_LAYOUTS or layout.overfills(self._layouts):
             self.forget_layouts()
         last_entries = {self[identity]: entry for entry, identity in enumerate(layout.heads)}
         generations = tuple(last_entries)
