@@ -57,3 +57,9 @@ def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expe
 def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(names, is_loop):
     runs = [generation(f"{name}=indexer", 1 + 60 * number, 80 + 60 * number) for number, name in enumerate(names)]
     assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop
+
+
+@pytest.mark.parametrize(("now", "is_loop"), [(NOW, True), (900, False)])
+def test_crash_loop_of_new_pods_counts_until_no_restart_can_be_expected(now, is_loop):
+    runs = [generation("a=indexer", 1, 100), generation("b=indexer", 110, 120), generation("c=indexer", 200, 210)]
+    assert bool(list(Roles(runs).crash_loops(now * SECOND))) == is_loop

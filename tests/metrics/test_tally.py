@@ -151,3 +151,12 @@ def test_flood_of_cluster_ids_restarts_the_engine(check_every_10_messages, monke
     for number in range(40):
         script.syn(A, B, {}, f"made-up-{number}")
     assert script.tally.begun_anew == 1
+
+
+def test_values_still_count_once_their_messages_are_gone(small_tally):
+    for number in range(1, 11):
+        FLOODS["values"](small_tally, number)
+    small_tally.wait(200_000)
+    small_tally.syn(A, B, {A: Entry(heartbeat=3, max_version=10)})
+    small_tally.tally.cluster.forget(before=0)
+    assert small_tally.tally.cluster.bytes_held() > 10 * 30_000

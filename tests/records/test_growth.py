@@ -32,6 +32,8 @@ TOO_LARGE = {
     "long cluster ID": Syn(1, cluster_id="c" * 60_000, digest=(ENTRY,) * 40),
     "unprintable values": with_values("\x7f" * 60_000, 30),
     "wide values": with_values("v" * 60_000 + "\N{FIRE}", 30),
+    "wide keys": Ack(delta=(*section("a", 0), *(KeyValueOp("é" * 30_000, "", n + 1, "Set") for n in range(30)))),
+    "wide names in a digest": Syn(1, digest=(NodeDigest("é" * 30_000, 1, "127.0.0.1:7280", 1, 0, 0),) * 30),
     "invalid at the end": Ack(delta=(*section("n" * 60_000, 40), KeyValueOp("k", "v", 1, "Set"))),
 }
 
