@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Withhold a fault only if messages that were cut during it, or shortly before it, could explain it away.
+"""Withhold a fault only if messages that were cut during it, or leading up to it, could explain it away.
 
 A cut digest may hide the next step of a rollout. A cut delta may have said that a Quickwit node was ready again, or
 was shutting down. And an answer that was cut down to its first fragment looks lost. Cut messages may also have hidden
