@@ -26,7 +26,7 @@ def _node_downtimes(cluster: ClusterAssessment, damage: Damage) -> Iterator[int]
         if episode.is_ignored:
             yield episode.length
         for outage in episode.outages:
-            # Pods from several workloads that fail at once aren't a scale-down.
-            has_failed = episode.kind in ("dead", "unreachable")
-            if outage.outcome == "gone" and (has_failed or not damage.may_be_scale_down([outage])):
+            # Pods from several workloads that fail at once aren't a scale-down, but only if we saw that happen.
+            was_seen_to_fail = outage.member.lived and episode.kind in ("dead", "unreachable")
+            if outage.outcome == "gone" and (was_seen_to_fail or not damage.may_be_scale_down([outage])):
                 yield outage.length

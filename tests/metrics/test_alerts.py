@@ -335,6 +335,18 @@ def test_short_outages_do_not_page(alerts_for, seconds):
 
 
 @needs_promtool
+@pytest.mark.parametrize(("outage", "restarts", "pages"), [(60, True, True), (0, True, False), (60, False, False)])
+def test_missing_nodes_only_page_after_a_restart_if_they_were_an_outage_before(tmp_path, outage, restarts, pages):
+    messages = [*range(100, 104), *range(20)] if restarts else [*range(100, 124)]
+    series = {
+        OUTAGE_SECONDS: [outage] * 4 + [0] * 20,
+        DEAD_NODES: [1] * 24,
+        'chitchat_messages_total{type="Syn"}': messages,
+    }
+    assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
+
+
+@needs_promtool
 def test_page_outlasts_a_restart_of_the_exporter_and_resolves_after_the_outage(tmp_path):
     ten_minutes = [*range(0, 600, 30)]
     times = firing_alerts(tmp_path, {OUTAGE_SECONDS: ten_minutes + [0] * 4 + ten_minutes + [0] * 20})
