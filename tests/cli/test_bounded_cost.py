@@ -12,6 +12,7 @@ from unittest.mock import patch
 
 import pytest
 
+from scapy_chitchat.capture.decode_cache import RECENT
 from tests.support import commands
 from tests.support.call_counts import count_calls
 from tests.support.costly_messages import COUNTS, LENGTHS, Sizes, command_lines, write_capture
@@ -85,6 +86,8 @@ def test_idle_clusters_add_no_work_as_time_passes(line):
 def test_work_grows_linearly_with_all_counts_at_once(line):
     # Each observer has its own view of every member and key, so that product is the result rather than a waste.
     def calls(count):
+        RECENT.clear()  # or what earlier tests have left there could overflow it halfway through
+        RECENT._bytes = 0
         sizes = Sizes(**dict.fromkeys(COUNTS, count))._replace(observers=2)
         return count_calls(run, line, write_capture(Path("in.pcap"), sizes))
 
