@@ -161,41 +161,31 @@ def read_record(
             (digest_count,) = _read_H(data, pos)
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
-            (cluster_id_len,) = _read_H(data, pos)
-            pos += 2
-            (cluster_id,) = _read_s[cluster_id_len](data, pos)
-            pos += cluster_id_len
-            return Decoded(classes.Syn(protocol, "Syn", cluster_id.decode(), digest), pos, streams)
         else:
             held, end = read_blocks(data, pos, limit)
             digest, _ = read_digest(held, 0, None, protocol)
             streams += (("digest", held, pos, end),)
             pos = end
-            (cluster_id_len,) = _read_H(data, pos)
-            pos += 2
-            (cluster_id,) = _read_s[cluster_id_len](data, pos)
-            pos += cluster_id_len
-            return Decoded(classes.Syn(protocol, "Syn", cluster_id.decode(), digest), pos, streams)
+        (cluster_id_len,) = _read_H(data, pos)
+        pos += 2
+        (cluster_id,) = _read_s[cluster_id_len](data, pos)
+        pos += cluster_id_len
+        return Decoded(classes.Syn(protocol, "Syn", cluster_id.decode(), digest), pos, streams)
     if kind == "SynAck":
         if protocol == 0:
             (digest_count,) = _read_H(data, pos)
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
-            held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held, protocol)
-            streams += (("delta", held, pos, end),)
-            pos = end
-            return Decoded(classes.SynAck(protocol, "SynAck", digest, delta), pos, streams)
         else:
             held, end = read_blocks(data, pos, limit)
             digest, _ = read_digest(held, 0, None, protocol)
             streams += (("digest", held, pos, end),)
             pos = end
-            held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held, protocol)
-            streams += (("delta", held, pos, end),)
-            pos = end
-            return Decoded(classes.SynAck(protocol, "SynAck", digest, delta), pos, streams)
+        held, end = read_blocks(data, pos, limit)
+        delta = read_delta(held, protocol)
+        streams += (("delta", held, pos, end),)
+        pos = end
+        return Decoded(classes.SynAck(protocol, "SynAck", digest, delta), pos, streams)
     if kind == "Ack":
         held, end = read_blocks(data, pos, limit)
         delta = read_delta(held, protocol)
@@ -224,41 +214,31 @@ def read_message(
             (digest_count,) = _read_H(data, pos)
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
-            (cluster_id_len,) = _read_H(data, pos)
-            pos += 2
-            (cluster_id,) = _read_s[cluster_id_len](data, pos)
-            pos += cluster_id_len
-            return MessageParts(protocol, kind, cluster_id.decode(), digest, (), pos, streams)
         else:
             held, end = read_blocks(data, pos, limit)
             digest, _ = read_digest(held, 0, None, protocol)
             streams += (("digest", held, pos, end),)
             pos = end
-            (cluster_id_len,) = _read_H(data, pos)
-            pos += 2
-            (cluster_id,) = _read_s[cluster_id_len](data, pos)
-            pos += cluster_id_len
-            return MessageParts(protocol, kind, cluster_id.decode(), digest, (), pos, streams)
+        (cluster_id_len,) = _read_H(data, pos)
+        pos += 2
+        (cluster_id,) = _read_s[cluster_id_len](data, pos)
+        pos += cluster_id_len
+        return MessageParts(protocol, kind, cluster_id.decode(), digest, (), pos, streams)
     if kind == "SynAck":
         if protocol == 0:
             (digest_count,) = _read_H(data, pos)
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
-            held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held, protocol)
-            streams += (("delta", held, pos, end),)
-            pos = end
-            return MessageParts(protocol, kind, None, digest, delta, pos, streams)
         else:
             held, end = read_blocks(data, pos, limit)
             digest, _ = read_digest(held, 0, None, protocol)
             streams += (("digest", held, pos, end),)
             pos = end
-            held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held, protocol)
-            streams += (("delta", held, pos, end),)
-            pos = end
-            return MessageParts(protocol, kind, None, digest, delta, pos, streams)
+        held, end = read_blocks(data, pos, limit)
+        delta = read_delta(held, protocol)
+        streams += (("delta", held, pos, end),)
+        pos = end
+        return MessageParts(protocol, kind, None, digest, delta, pos, streams)
     if kind == "Ack":
         held, end = read_blocks(data, pos, limit)
         delta = read_delta(held, protocol)
@@ -407,28 +387,26 @@ DELTA_WRITERS: dict[type, Callable[[Any, int], bytes]] = {
 }
 """The writer of each record that a delta may have."""
 
-VALUES: dict[tuple[str, int], tuple[WireValue, ...]] = {
-    ("Syn", 0): (
+_LAYOUTS: dict[tuple[str, tuple[int, ...]], tuple[WireValue, ...]] = {
+    ("Syn", (0,)): (
         WireValue("digest", "counted", 2),
         WireValue("cluster_id", "text", 2),
     ),
-    ("Syn", 1): (
+    ("Syn", (1,)): (
         WireValue("digest", "stream", 0),
         WireValue("cluster_id", "text", 2),
     ),
-    ("SynAck", 0): (
+    ("SynAck", (0,)): (
         WireValue("digest", "counted", 2),
         WireValue("delta", "stream", 0),
     ),
-    ("SynAck", 1): (
+    ("SynAck", (1,)): (
         WireValue("digest", "stream", 0),
         WireValue("delta", "stream", 0),
     ),
-    ("Ack", 0): (WireValue("delta", "stream", 0),),
-    ("Ack", 1): (WireValue("delta", "stream", 0),),
-    ("BadCluster", 0): (),
-    ("BadCluster", 1): (),
-    ("NodeDigest", 0): (
+    ("Ack", (0, 1)): (WireValue("delta", "stream", 0),),
+    ("BadCluster", (0, 1)): (),
+    ("NodeDigest", (0, 1)): (
         WireValue("node_id", "text", 2),
         WireValue("generation_id", "number", 8),
         WireValue("gossip_advertise_addr", "address", 1),
@@ -436,15 +414,7 @@ VALUES: dict[tuple[str, int], tuple[WireValue, ...]] = {
         WireValue("last_gc_version", "number", 8),
         WireValue("max_version", "number", 8),
     ),
-    ("NodeDigest", 1): (
-        WireValue("node_id", "text", 2),
-        WireValue("generation_id", "number", 8),
-        WireValue("gossip_advertise_addr", "address", 1),
-        WireValue("heartbeat", "number", 8),
-        WireValue("last_gc_version", "number", 8),
-        WireValue("max_version", "number", 8),
-    ),
-    ("NodeOp", 0): (
+    ("NodeOp", (0, 1)): (
         WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
         WireValue("node_id", "text", 2),
         WireValue("generation_id", "number", 8),
@@ -452,35 +422,17 @@ VALUES: dict[tuple[str, int], tuple[WireValue, ...]] = {
         WireValue("last_gc_version", "number", 8),
         WireValue("from_version_excluded", "number", 8),
     ),
-    ("NodeOp", 1): (
-        WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
-        WireValue("node_id", "text", 2),
-        WireValue("generation_id", "number", 8),
-        WireValue("gossip_advertise_addr", "address", 1),
-        WireValue("last_gc_version", "number", 8),
-        WireValue("from_version_excluded", "number", 8),
-    ),
-    ("KeyValueOp", 0): (
+    ("KeyValueOp", (0, 1)): (
         WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
         WireValue("key", "text", 2),
         WireValue("value", "text", 2),
         WireValue("version", "number", 8),
         WireValue("status", "choice", 1, enums.DeletionStatus, "bad-status"),
     ),
-    ("KeyValueOp", 1): (
-        WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
-        WireValue("key", "text", 2),
-        WireValue("value", "text", 2),
-        WireValue("version", "number", 8),
-        WireValue("status", "choice", 1, enums.DeletionStatus, "bad-status"),
-    ),
-    ("SetMaxVersionOp", 0): (
-        WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
-        WireValue("max_version", "number", 8),
-    ),
-    ("SetMaxVersionOp", 1): (
+    ("SetMaxVersionOp", (0, 1)): (
         WireValue("tag", "tag", 1, enums.DeltaOpTag, "bad-tag"),
         WireValue("max_version", "number", 8),
     ),
 }
+VALUES = {(name, protocol): values for (name, protocols), values in _LAYOUTS.items() for protocol in protocols}
 """The values on the wire, by the name of a record and the protocol version."""
