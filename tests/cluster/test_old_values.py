@@ -63,13 +63,16 @@ def test_value_of_a_busy_node_is_old_even_if_it_was_set_during_the_capture():
     assert old_keys(engine) == ["old"]
 
 
-def delays_of_a_late_value(announced_at, c_has_it_at):
+def delays_of_a_late_value(announced_at, c_has_it_at, c_joins_at=0):
     """A sets a key, and then another one every second. B gets them at +30 s, and C in messages that aren't captured."""
     engine = ScriptedEngine(FOLLOW_ALL)
     for second in range(32):
         newest = max(0, second - announced_at + 1)
-        for node, has_it_at in ((B, 31), (A, 0), (C, c_has_it_at)):
-            digest = {member: Entry(heartbeat=10 + 5 * second) for member in (A, B, C)}
+        members = {B: 31, A: 0}
+        if second >= c_joins_at:
+            members[C] = c_has_it_at
+        for node, has_it_at in members.items():
+            digest = {member: Entry(heartbeat=10 + 5 * second) for member in members}
             digest[A] = digest[A]._replace(max_version=newest if second >= has_it_at else 0)
             engine.syn(node, A if node is B else B, digest)
         if second == 30:
@@ -85,6 +88,22 @@ def test_slow_value_has_a_delay_for_each_node_that_was_seen_without_it():
 
 def test_slow_value_has_no_delay_for_a_node_that_was_never_seen_without_it():
     assert delays_of_a_late_value(announced_at=10, c_has_it_at=0) == {B.node_id: 21}
+
+
+def test_slow_value_has_no_delay_for_a_node_that_joined_after_it_was_announced():
+    assert delays_of_a_late_value(announced_at=10, c_has_it_at=24, c_joins_at=20) == {B.node_id: 21}
+
+
+@pytest.mark.parametrize("stated_version", [0, 1])
+def test_value_only_reaches_a_node_if_its_next_digest_has_it(stated_version):
+    engine = ScriptedEngine(FOLLOW_ALL)
+    engine.syn(B, A, {A: Entry(heartbeat=2), B: Entry(heartbeat=2)})
+    digest = {A: Entry(heartbeat=3, max_version=1), B: Entry(heartbeat=2)}
+    engine.syn_ack(A, B, digest, Section(A, [kv("k", version=1)]))
+    engine.wait(1000)
+    engine.syn(B, A, {A: Entry(heartbeat=3, max_version=stated_version), B: Entry(heartbeat=4)})
+    (step,) = engine.cluster.followed()
+    assert [rung.observer.node_id for rung in step.rungs if rung.time] == [B.node_id] * stated_version
 
 
 def test_slow_value_from_before_the_capture_has_no_delays():

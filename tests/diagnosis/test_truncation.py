@@ -4,6 +4,7 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from scapy_chitchat import analyze_captures, read_messages
 from scapy_chitchat.capture import CaptureFile, Counters
@@ -15,7 +16,7 @@ from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.diagnosis import Diagnosis
-from scapy_chitchat.diagnosis.unread import is_unread
+from scapy_chitchat.diagnosis.unread import is_unread, without_unproven
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.watch.backend.verdict import Level
@@ -167,6 +168,18 @@ def test_loss_is_only_withheld_if_lone_fragments_could_explain_it(
     for _ in range(fragments):
         count_fragment(counters, 0, MESSAGE, loss.since / SECOND + offset)
     assert (loss in blocked_link.assess(counters=counters).problems) == is_reported
+
+
+def test_loss_is_not_withheld_because_of_lone_fragments_after_it_ended(blocked_link):
+    (cluster,) = blocked_link.assess().clusters
+    (loss,) = (incident for incident in cluster.incidents if incident.main.kind == "lossy")
+    end = loss.main.since + 30 * SECOND
+    ended = loss._replace(main=replace(loss.main, until=end), until=end)
+    counters = Counters()
+    for _ in range(500):
+        count_fragment(counters, 0, MESSAGE, end / SECOND + 10)
+    whole_capture = (0, cluster.facts.now)
+    assert without_unproven(cluster._replace(incidents=[ended]), counters, whole_capture).incidents == [ended]
 
 
 def test_blocked_link_is_reported_long_after_a_port_filter_cut_some_values():
