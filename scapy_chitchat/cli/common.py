@@ -8,7 +8,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal, TextIO
 
@@ -69,19 +69,25 @@ def require_extra(feature: str, extra: str, *modules: str) -> None:
 
 
 @contextmanager
-def worker_errors() -> Iterator[None]:
+def convert_errors(*caught: type[Exception], to: type[Exception]) -> Iterator[None]:
+    """Convert the ``caught`` exceptions to another type with the same message. The type decides the exit code."""
+    try:
+        yield
+    except caught as error:
+        raise to(str(error)) from None
+
+
+def worker_errors() -> AbstractContextManager[None]:
     """Raise CommandFailed if a worker process dies during the ``with`` block."""
     from scapy_chitchat.util.workers import WorkerDied
 
-    try:
-        yield
-    except WorkerDied as died:
-        raise CommandFailed(str(died)) from None
+    return convert_errors(WorkerDied, to=CommandFailed)
 
 
-def complain(text: str) -> None:
-    """Print an error or a note as one line on standard error. Line breaks and control characters are escaped."""
-    print(f"scapy-chitchat: {one_line(text)}", file=sys.stderr)
+def complain(*lines: str) -> None:
+    """Print each error or note as one line on standard error. Line breaks and control characters are escaped."""
+    for line in lines:
+        print(f"scapy-chitchat: {one_line(line)}", file=sys.stderr)
 
 
 def prepare_streams() -> None:

@@ -26,7 +26,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from scapy_chitchat import __version__
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
-from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.common import WrongUsage, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
 from scapy_chitchat.cli.typer_speedup import skip_conversion
 from scapy_chitchat.util import shell
@@ -231,10 +231,8 @@ def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
         for parameter, former in former_options.items():
             if values[parameter] == parameter.default:  # if both names are used, the current one wins
                 values[parameter] = given[former.name]
-        try:
+        with convert_errors(WrongUsage, to=typer.BadParameter):
             code = run(**arguments_of(groups, values))
-        except WrongUsage as error:
-            raise typer.BadParameter(str(error)) from None
         raise typer.Exit(code or 0)
 
     hidden = [_typer_parameter(former, hidden=True) for former in former_options.values()]
@@ -299,9 +297,7 @@ def _converter(option: Option, kind: Any) -> Callable[[Any], Any]:
     """Return the callback that converts and checks the value of an option. Typer adds the option's name to errors."""
 
     def convert(value: Any) -> Any:
-        try:
+        with convert_errors(ValueError, WrongUsage, to=typer.BadParameter):
             return option.value_of(value, kind)
-        except (ValueError, WrongUsage) as error:
-            raise typer.BadParameter(str(error)) from None
 
     return convert

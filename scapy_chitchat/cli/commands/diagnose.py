@@ -207,8 +207,7 @@ def _print_json(problems: Iterable[Problem], caveats: list[str]) -> None:
     for problem in problems:
         sys.stdout.buffer.write(problem.as_json() + b"\n")
     sys.stdout.flush()
-    for caveat in caveats:
-        complain(caveat)
+    complain(*caveats)
 
 
 def _print_text(verdict: PartVerdict, caveats: list[str], outcome: _ReadOutcome, options: DiagnoseOptions) -> None:
@@ -253,8 +252,7 @@ def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
     code = exit_code(interrupted=outcome.interrupted, failed=outcome.failed)
     if code == 0 and not reader.messages:
         explain_no_messages(reader)
-    for line in (*reader.warnings(), *outcome.remarks):
-        complain(line)
+    complain(*reader.warnings(), *outcome.remarks)
     why_not_judged = verdict.why_not_judged if reader.messages else ""
     if why_not_judged:
         complain(why_not_judged)

@@ -143,8 +143,7 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
     code = exit_code(interrupted=source.interrupted, failed=source.captures.failed)
     if code == 0 and not exporter.messages:
         complain(source.why_empty())
-    for line in (*notes(source.captures.counters), *exporter.corrections):
-        complain(line)
+    complain(*notes(source.captures.counters), *exporter.corrections)
     return code
 
 

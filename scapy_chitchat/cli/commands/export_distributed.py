@@ -48,13 +48,11 @@ def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: C
         return INTERRUPTED
     place = outcome.place
     counters = place.reader.counters
-    for error in place.troubles:
-        complain(error)
+    complain(*place.troubles)
     show_tables(outcome.files, outcome.rows, options.output)
     if not (place.messages or place.troubles):
         complain(captures.nothing_found(options.ports, counters))
-    for line in (*notes(counters), *outcome.corrections):
-        complain(line)
+    complain(*notes(counters), *outcome.corrections)
     return BAD_INPUT if place.troubles else 0
 
 

@@ -24,6 +24,7 @@ from scapy_chitchat.cli.common import (
     StatusLine,
     WrongUsage,
     complain,
+    convert_errors,
     counted,
 )
 from scapy_chitchat.cli.declarations import Command, Option
@@ -133,10 +134,8 @@ class TimingOptions:
     seconds: Seconds = 0
 
     def __post_init__(self) -> None:
-        try:
+        with convert_errors(ValueError, to=WrongUsage):
             check_timing(self.pace, self.loop, self.seconds, no_window=self.no_window, as_options=True)
-        except ValueError as error:
-            raise WrongUsage(str(error)) from None
 
     @property
     def pace(self) -> Pace:
@@ -188,7 +187,7 @@ class RewritingOptions:
 
     def rewriting(self, target: Address | None) -> Rewriting:
         """Return the rules for rewriting messages. ``target`` is the node's address, if we are sending to one."""
-        try:
+        with convert_errors(ValueError, to=WrongUsage):
             rewriting = Rewriting(
                 cluster_id=self.cluster_id,
                 nodes=parse_mapping(self.map_node),
@@ -198,8 +197,6 @@ class RewritingOptions:
                 version=self.version,
                 fill_gaps=self.fill_gaps,
             )
-        except ValueError as error:
-            raise WrongUsage(str(error)) from None
         return with_loopback(rewriting, target) if self.to_loopback else rewriting
 
 
@@ -277,13 +274,13 @@ def replay(
     for line in summary_lines(run.messages.tally, to_file=to_file, to_node=to_node, is_timed=not timing.asap):
         print(line, file=out, flush=True)
     if not is_finished:
-        _complain_all("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
+        complain("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
         return INTERRUPTED
     result = run.result()
     if result.members and result.ok:
         line = verification_line(run.messages, result.members, result.keys, is_complete=result.verified)
         print(line, file=out, flush=True)
-    _complain_all(period.note(), *result.warnings, *result.failures)
+    complain(*filter(None, [period.note(), *result.warnings, *result.failures]))
     return BAD_INPUT if result.failures or sources.failed else 0
 
 
@@ -316,11 +313,6 @@ def _warn(text: str) -> None:
     """Print a warning in place of the status line."""
     StatusLine(str).clear()
     complain(text)
-
-
-def _complain_all(*lines: str) -> None:
-    for line in filter(None, lines):
-        complain(line)
 
 
 def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:

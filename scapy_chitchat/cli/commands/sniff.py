@@ -88,8 +88,7 @@ def sniff(
     output.print_tables(source.dropped())
     if not (output.totals.messages or source.failure or source.unread):
         complain(nothing_seen(source))
-    for line in closing_lines(source):
-        complain(line)
+    complain(*closing_lines(source))
     output.print_notes()
     return BAD_INPUT if source.failure else 0
 

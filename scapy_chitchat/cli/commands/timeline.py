@@ -125,8 +125,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
                     printer.show(event)
                     has_events = True
         printer.finish()
-    for line in lacks(reader.cluster.coverage(), options.cluster):
-        complain(line)
+    complain(*lacks(reader.cluster.coverage(), options.cluster))
     no_results = "" if has_events else "no events match the filters"
     return finish(source, reader, no_results, [*options.node, *options.observer])
 

@@ -88,8 +88,7 @@ def watch(
         if source:
             source.stop()
     capture_notes = closing_lines(source) if source else []
-    for line in (*notices, *capture_notes, *watcher.failures, *notes(watcher.counters)):
-        complain(line)
+    complain(*notices, *capture_notes, *watcher.failures, *notes(watcher.counters))
     capture_failed = source is not None and source.failure
     if watcher.failures or sources.failed or capture_failed:
         return BAD_INPUT

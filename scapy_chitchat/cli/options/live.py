@@ -15,7 +15,7 @@ from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.capture.sniffing.backends import WAYS, LiveSettings, interface_list
 from scapy_chitchat.capture.sniffing.live import LiveSource
 from scapy_chitchat.capture.sniffing.packet_socket import interface_names
-from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.preloading import preload
 from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write, check_choice
@@ -139,10 +139,8 @@ class LiveOptions:
 
     def print_interfaces(self) -> None:
         """Print the available interfaces, for ``-D``."""
-        try:
+        with convert_errors(CaptureError, to=CommandFailed):
             print(interface_list(self.capture_with))
-        except CaptureError as error:
-            raise CommandFailed(str(error)) from None
 
     def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
         """Check the positional arguments, ``words``, against ``-i``. Raises WrongUsage.
@@ -191,7 +189,5 @@ class LiveOptions:
         )
         preload(modules)
         set_deadline()
-        try:
+        with convert_errors(CaptureError, to=CommandFailed):
             return LiveSource(settings, say)
-        except CaptureError as error:
-            raise CommandFailed(str(error)) from None

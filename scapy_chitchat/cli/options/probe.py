@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 from scapy_chitchat.analysis.start_probe import StartProbe
-from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.common import WrongUsage, convert_errors
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.shared import AllowRemote
 from scapy_chitchat.net.targets import NoSuchHostError, TargetError, addresses_of
@@ -43,9 +43,7 @@ class ProbeOptions:
         self.check(is_possible=is_possible, needs=needs)
         if not self.probe:
             return None
-        try:
-            with suppress(NoSuchHostError):  # a Kubernetes Service has no address until a pod is ready
-                addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)
-        except TargetError as error:
-            raise WrongUsage(str(error)) from None
+        # A Kubernetes Service has no address until a pod is ready.
+        with convert_errors(TargetError, to=WrongUsage), suppress(NoSuchHostError):
+            addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)
         return StartProbe(self.probe, say, allow_remote=self.allow_remote)

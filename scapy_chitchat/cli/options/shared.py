@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.analysis.formatting.times import parse_moment
-from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.util.cpus import cores
 from scapy_chitchat.util.output_files import is_same, is_standard_output
@@ -136,12 +136,8 @@ def target_address(target: str, allow_remote: bool) -> Address:
     """
     from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 
-    try:
+    with convert_errors(TargetError, to=WrongUsage), convert_errors(NoSuchHostError, to=CommandFailed):
         return address_of(target, UDP_PORTS[0], allow_remote=allow_remote)
-    except TargetError as error:
-        raise WrongUsage(str(error)) from None
-    except NoSuchHostError as error:
-        raise CommandFailed(str(error)) from None
 
 
 # --- single options ---

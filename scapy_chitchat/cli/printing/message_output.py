@@ -101,5 +101,4 @@ class Output:
         hint = self.unmatched.line(self.totals.messages)
         if hint is not None:
             complain(hint)
-        for line in notes(self.counters):
-            complain(line)
+        complain(*notes(self.counters))

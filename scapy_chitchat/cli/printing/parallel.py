@@ -90,8 +90,7 @@ def show_with_workers(
     finally:
         # If we stop early, the errors that have already been found still affect the exit code, so report them.
         for batch in unprinted:
-            for error in batch.errors:
-                complain(error)
+            complain(*batch.errors)
 
 
 def _print_batch(batch: DatagramBatch, text: bytes) -> None:

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from scapy_chitchat.capture import CaptureError, CaptureSet, Counters
 from scapy_chitchat.capture.files.skipped import skipped_notes
-from scapy_chitchat.cli.common import CommandFailed, complain, counted, progress_bar
+from scapy_chitchat.cli.common import CommandFailed, complain, convert_errors, counted, progress_bar
 
 
 def _complain_in_order(text: str) -> None:
@@ -26,14 +26,11 @@ class Sources(CaptureSet):
     ) -> None:
         """Raise CommandFailed if no capture can be opened. See ``progress_bar`` for ``silent``."""
         self.silent = silent
-        try:
+        with convert_errors(CaptureError, to=CommandFailed):
             super().__init__(files, counters, as_given=as_given, report=_complain_in_order)
-            for line in skipped_notes(self.skipped):
-                complain(line)
+            complain(*skipped_notes(self.skipped))
             self.check()
             self.before_waiting = lambda: sys.stdout.flush()
-        except CaptureError as error:
-            raise CommandFailed(str(error)) from None
 
     @contextmanager
     def progress(self) -> Iterator[None]:

@@ -81,8 +81,7 @@ def finish(source: FileInput, reader: EngineReader, message: str = "", node_ids:
     elif code == 0 and message:
         nothing = f"{message} in {counted(reader.messages, 'message')}{_unknown_nodes(reader, node_ids)}"
         complain(reader.why_no_digests() or nothing)
-    for line in (*reader.warnings(), *reader.corrections):
-        complain(line)
+    complain(*reader.warnings(), *reader.corrections)
     return code
 
 

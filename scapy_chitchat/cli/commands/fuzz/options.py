@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Annotated, ClassVar, ParamSpec
 
 from scapy_chitchat.capture import CaptureError, notes
-from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, NoTarget, WrongUsage, complain
+from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, NoTarget, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, AsGiven, ReadingOptions, To, target_address
 from scapy_chitchat.cli.reading.captures import Sources
@@ -154,20 +154,16 @@ def address_of(target: str, allow_remote: bool) -> Address:
 
     ``allow_remote``: accept other machines, too. Otherwise their addresses raise WrongUsage.
     """
-    try:
+    with convert_errors(CommandFailed, to=NoTarget):
         return target_address(target, allow_remote)
-    except CommandFailed as error:
-        raise NoTarget(str(error)) from None
 
 
 def open_corpus(folder: str) -> Corpus:
     """Return the corpus in ``folder``; an empty one if there is no folder. Raises WrongUsage if it cannot be read."""
     if folder and Path(folder).exists() and not Path(folder).is_dir():
         raise WrongUsage(f"{folder}: not a folder")
-    try:
+    with convert_errors(CaptureError, ValueError, to=WrongUsage):
         return Corpus(Path(folder) if folder else None)
-    except (CaptureError, ValueError) as error:
-        raise WrongUsage(str(error)) from None
 
 
 @dataclass(frozen=True)
@@ -203,14 +199,11 @@ class CaseOptions:
 
     def _captured(self) -> tuple[bytes, ...]:
         """Return the messages from ``--capture``, and report anything that couldn't be read. Raises WrongUsage."""
-        try:
+        with convert_errors(CommandFailed, to=WrongUsage):  # exit code 1 would suggest that the node failed
             sources = Sources(self.captures, as_given=self.as_given)
-        except CommandFailed as error:  # its exit code would suggest that the node failed
-            raise WrongUsage(str(error)) from None
         datagrams = ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)
         captured = tuple(datagram.data for datagram in datagrams)
-        for line in notes(sources.counters):
-            complain(line)
+        complain(*notes(sources.counters))
         if self.captures and not captured:
             raise WrongUsage(f"--capture: no chitchat messages in {', '.join(self.captures)}")
         return captured
@@ -243,10 +236,8 @@ class RetryOptions:
 
     def read(self, folder: str | Path, *, needs_fresh_node: bool = False) -> CampaignFinding:
         """Return the finding in ``folder``. Raises WrongUsage if there is none, or if its command may not be run."""
-        try:
+        with convert_errors(ValueError, to=WrongUsage):
             finding = read_finding(Path(folder))
-        except ValueError as error:
-            raise WrongUsage(str(error)) from None
         if not self.trust and finding.spawn and self.spawn is None and not self.to:
             alternatives = "specify your own with --spawn, or use --to for a node that is already running"
             if needs_fresh_node:

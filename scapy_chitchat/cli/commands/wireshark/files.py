@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, TextIO
 
-from scapy_chitchat.cli.common import CommandFailed
+from scapy_chitchat.cli.common import CommandFailed, convert_errors
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.util.output_files import is_same
 from scapy_chitchat.wireshark import dissector
@@ -65,11 +65,9 @@ def built_plugin() -> tuple[str, bytes]:
     with tempfile.TemporaryDirectory() as folder:
         source, plugin = Path(folder, "chitchat.c"), Path(folder, PLUGIN_NAME)
         source.write_text(dissector.c(), encoding="utf-8")
-        try:
+        with convert_errors(compiled.CannotBuildError, to=CommandFailed):
             compiled.build(source, plugin)
             return compiled.built_for(), plugin.read_bytes()
-        except compiled.CannotBuildError as error:
-            raise CommandFailed(str(error)) from None
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Annotated, ClassVar
 
 from scapy_chitchat.cli.commands.wireshark.files import Force, status_stream, write_ours
-from scapy_chitchat.cli.common import CommandFailed, WrongUsage
+from scapy_chitchat.cli.common import CommandFailed, WrongUsage, convert_errors
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.wireshark.dissector import lua
 from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer, try_in_tshark
@@ -59,12 +59,10 @@ def generate(
     dissector = Written(lua(), Ports(), [])
     summary = []
     if options.layer:
-        try:
+        with convert_errors(NoDissectorError, to=CommandFailed):
             dissector = dissector_of(find_layer(options.layer), options.name, options.ports())
             # This comes before writing, because a bad file in the plugin folder can stop Wireshark from starting.
             summary = [*_describe_coverage(dissector), try_in_tshark(dissector)]
-        except NoDissectorError as error:
-            raise CommandFailed(str(error)) from None
     remarks = status_stream(Path(output))
     if output == "-":
         print(dissector.text, end="")
