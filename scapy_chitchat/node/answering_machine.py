@@ -29,9 +29,10 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.targets import is_here, stays_here
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, udp_socket
 from scapy_chitchat.node.members import FORMAT, Membership
+from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import Syn
-from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.codec import encode
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import MAX_U64, UDP_PORTS, MessageType
@@ -143,10 +144,7 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     def make_reply(self, req: Packet) -> Any:  # Packet | None, but Scapy's signature doesn't allow None
         """Return the packet that answers a Syn, or None if a node would refuse the Syn."""
         ip = _ip(req)
-        try:
-            syn = decode(_message(req), limit=LARGEST_SYN)
-        except DecodeError:
-            return None
+        syn = try_decode(_message(req), limit=LARGEST_SYN)
         if not isinstance(syn, Syn):
             return None
         for member in self.cluster.members:

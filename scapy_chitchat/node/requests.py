@@ -14,11 +14,11 @@ from contextlib import suppress
 from typing import TypeVar
 
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
-from scapy_chitchat.records.classes import NodeDigest, Syn, SynAck
-from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
+from scapy_chitchat.records.codec import DecodeError, decode_whole, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.util.waiting import wait_until_ready
-from scapy_chitchat.wire.protocol import ProtocolVersion
+from scapy_chitchat.wire.protocol import STREAM_LIMIT, ProtocolVersion
 
 VERSIONS = tuple(sorted(ProtocolVersion))
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
@@ -42,6 +42,14 @@ def empty_syn_ack(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
     for a datagram. Nodes do not check the cluster of a SynAck. ``version``: the protocol version.
     """
     return encode(SynAck(version, digest=tuple(digest)))
+
+
+def try_decode(data: bytes, *, limit: int = STREAM_LIMIT) -> Message | None:
+    """Decode a datagram like ``decode``, but return None instead of raising DecodeError."""
+    try:
+        return decode_whole(data, limit).message
+    except DecodeError:
+        return None
 
 
 def risen(before: Iterable[NodeDigest], after: Iterable[NodeDigest]) -> list[ChitchatId]:

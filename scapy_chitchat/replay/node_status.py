@@ -9,9 +9,8 @@ from typing import Literal, TypeAlias
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard, answer_to
-from scapy_chitchat.node.requests import risen
+from scapy_chitchat.node.requests import risen, try_decode
 from scapy_chitchat.records.classes import NodeDigest, Syn
-from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import Tally
@@ -92,16 +91,10 @@ def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answer
 
 def _digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:
     """Return the digest entries of a node's answer, by member. Empty if the answer is missing or invalid."""
-    try:
-        return {id_of(entry): entry for entry in digest_of(decode(data or b""))}
-    except DecodeError:
-        return {}
+    return {id_of(entry): entry for entry in digest_of(try_decode(data or b""))}
 
 
 def cluster_id_in(data: bytes) -> str | None:
     """Return the cluster ID of a Syn, or None if ``data`` is anything else."""
-    try:
-        message = decode(data)
-    except DecodeError:
-        return None
+    message = try_decode(data)
     return message.cluster_id if isinstance(message, Syn) else None

@@ -8,14 +8,13 @@ the new value, or if the new version is too high for the node to have reached by
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 
 import scapy_chitchat.fuzz.failures.catalogue as catalogue
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.targets.target import Target, Wanted
 from scapy_chitchat.fuzz.targets.view import View
-from scapy_chitchat.records.classes import KeyValueOp, Message
-from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.node.requests import try_decode
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, sections
 from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED, named_nodes
@@ -30,18 +29,13 @@ Planted = set[tuple[str, str, int]]
 
 def named_in(messages: Iterable[bytes]) -> set[ChitchatId]:
     """Return all generations that the messages mention."""
-    return {generation for message in _read(messages) for generation in named_nodes(message)}
+    return {generation for data in messages for generation in named_nodes(try_decode(data, limit=LARGEST_DECODED))}
 
 
 def _sections_about(generation: ChitchatId, messages: Iterable[bytes]) -> Iterator[Section]:
-    for message in _read(messages):
-        yield from (section for section in sections(delta_of(message)) if id_of(section.node) == generation)
-
-
-def _read(messages: Iterable[bytes]) -> Iterator[Message]:
     for data in messages:
-        with suppress(DecodeError):
-            yield decode(data, limit=LARGEST_DECODED)
+        message = try_decode(data, limit=LARGEST_DECODED)
+        yield from (section for section in sections(delta_of(message)) if id_of(section.node) == generation)
 
 
 class OwnGeneration:

@@ -16,8 +16,9 @@ from typing import NamedTuple
 from msgspec import structs
 
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
+from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.classes import NodeDigest, SynAck
-from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
@@ -81,10 +82,7 @@ def ends_lives(messages: Sequence[bytes]) -> bool:
 
 def _members_of_heartbeat(data: bytes) -> tuple[ChitchatId, ...]:
     """Return the members in a message from ``heartbeat_message``, or none for any other message."""
-    try:
-        message = decode(data)
-    except DecodeError:
-        return ()
+    message = try_decode(data)
     if not isinstance(message, SynAck) or message.delta:
         return ()
     if any(member.max_version != MAX_U64 for member in message.digest):

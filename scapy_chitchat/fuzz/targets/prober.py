@@ -30,7 +30,7 @@ from scapy_chitchat.net.udp import Address, udp_socket
 from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import answer_to, other_than
 from scapy_chitchat.records.classes import NodeDigest, Syn
-from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MessageType
@@ -264,8 +264,7 @@ def learn_cluster_id(node: Address, local_address: Address) -> str | None:
                 member_socket.sendto(encode(syn_ack([entry(member, heartbeat)], ())), node)
             until = time.monotonic() + HEARTBEAT_SECONDS
             while (data := requests.next_datagram(member_socket, until)) is not None:
-                with suppress(DecodeError):
-                    message = decode(data)
-                    if isinstance(message, Syn):
-                        return message.cluster_id
+                message = requests.try_decode(data)
+                if isinstance(message, Syn):
+                    return message.cluster_id
     return None

@@ -9,8 +9,8 @@ from functools import cached_property
 from msgspec import structs
 
 from scapy_chitchat.deprecated import ViewRuns
+from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, SynAck
-from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
 
@@ -28,10 +28,7 @@ class View(ViewRuns):
 
     @cached_property
     def _message(self) -> Message | None:
-        try:
-            message = decode(self._answer)
-        except DecodeError:
-            return None
+        message = try_decode(self._answer)
         return message if isinstance(message, SynAck | Ack) else None
 
     @cached_property
