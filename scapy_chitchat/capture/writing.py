@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable
 from types import TracebackType
 from typing import BinaryIO, TypeAlias
 
-from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files import pcapng
+from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame
 from scapy_chitchat.capture.files.host_order import TO_LITTLE_ENDIAN
 from scapy_chitchat.capture.files.pcapng_options import (
     APPLE_PROCESS_REFERENCES,
@@ -28,26 +29,16 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 _NANOSECONDS = 9
 _BYTE_ORDER_MAGIC = 0x1A2B3C4D
 
-# Block types
-_SECTION = 0x0A0D0D0A
-_INTERFACE = 1
-_STATISTICS = 5
-_PACKET = 6
-_PROCESS = 0x0BAD  # a custom block
-_APPLE_PROCESS = 0x80000001
-
 # Option codes. Apart from the comment, their meaning depends on the type of block.
 _COMMENT = 1
 _NAME = 2  # if_name
 _FLAGS = 2  # epb_flags
 _DROPPED = 5  # isb_ifdrop
-_END_OF_OPTIONS = bytes(4)
 _HIGH_BYTE_OF_APPLE_CODES = 0x80
 """Options without this byte can't refer to a process, which saves us from parsing them."""
 
 _Interface: TypeAlias = tuple[int, int, int, bytes]
 """(link type, decimals of its timestamps, index in the original capture, encoded options)."""
-_NO_REMARKS = Remarks(b"", b"", b"")
 
 LAST_MOMENT = 2**64 - 1
 """The latest timestamp that a pcapng file can hold, in nanoseconds since 1970."""
@@ -56,7 +47,7 @@ LAST_MOMENT = 2**64 - 1
 def _block(kind: int, body: bytes, options: bytes) -> bytes:
     """Return a pcapng block of type ``kind``. ``options`` are already encoded, but have no end marker yet."""
     if options:
-        body += options + _END_OF_OPTIONS
+        body += options + pcapng.END_OF_OPTIONS
     size = struct.pack("<I", 12 + len(body))
     return b"".join((struct.pack("<I", kind), size, body, size))
 
@@ -150,7 +141,7 @@ class CaptureWriter:
         if frame is self._last_frame:
             return
         self._last_frame = frame
-        remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
+        remarks = frame.remarks if isinstance(frame, RemarkedFrame) else pcapng.NO_REMARKS
         if not self._begun:
             self.begin(remarks.section)
         if isinstance(frame, RemarkedFrame) and frame.processes.blocks:
@@ -180,7 +171,7 @@ class CaptureWriter:
         self._begun = True
         self._is_unchanged = False
         body = struct.pack("<IHHq", _BYTE_ORDER_MAGIC, 1, 0, -1)  # version 1.0, section length unknown
-        self._call(self._file.write, _block(_SECTION, body, remarks))
+        self._call(self._file.write, _block(pcapng.SECTION, body, remarks))
 
     def empty(self) -> None:
         """Truncate the file, so that a new capture can begin in it."""
@@ -202,13 +193,13 @@ class CaptureWriter:
         high, low = divmod(ticks, 1 << 32)
         options = encode_option(_COMMENT, b"Dropped on all interfaces since the capture began")
         options += encode_option(_DROPPED, struct.pack("<Q", dropped))
-        self._call(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, high, low), options))
+        self._call(self._file.write, _block(pcapng.STATISTICS, struct.pack("<III", 0, high, low), options))
 
     def _add_interface(self, interface: _Interface) -> int:
         linktype, decimals, _, remarks = interface
         body = struct.pack("<HHI", linktype, 0, 0)
         options = encode_option(TIME_RESOLUTION, bytes([decimals])) + remarks
-        self._call(self._file.write, _block(_INTERFACE, body, options))
+        self._call(self._file.write, _block(pcapng.INTERFACE, body, options))
         return self._interfaces.setdefault(interface, len(self._interfaces))
 
     def _write_processes(self, processes: Processes) -> None:
@@ -216,7 +207,7 @@ class CaptureWriter:
         known = self._processes.get(processes, 0)
         if len(processes.blocks) > known:
             for body in processes.blocks[known:]:
-                self._call(self._file.write, _block(_PROCESS, body, b""))
+                self._call(self._file.write, _block(pcapng.COPYABLE_BLOCK, body, b""))
             self._processes[processes] = len(processes.blocks)
 
     def _with_own_process_indexes(self, options: bytes, processes: Processes) -> bytes:
@@ -230,7 +221,7 @@ class CaptureWriter:
                     continue
                 if body not in self._apple_processes:
                     self._apple_processes[body] = len(self._apple_processes)
-                    self._call(self._file.write, _block(_APPLE_PROCESS, body, b""))
+                    self._call(self._file.write, _block(pcapng.APPLE_PROCESS, body, b""))
                 value = struct.pack("<I", self._apple_processes[body])
             rewritten += encode_option(code, value)
         return rewritten
@@ -244,11 +235,11 @@ class CaptureWriter:
         if number is None:
             number = self._add_interface(interface)
         if options:
-            options += _END_OF_OPTIONS
+            options += pcapng.END_OF_OPTIONS
         padding = b"\0" * (-len(packet) % 4)
         size = 32 + len(packet) + len(padding) + len(options)
         high, low = divmod(min(max(time, 0), LAST_MOMENT), 1 << 32)
-        head = struct.pack("<IIIIIII", _PACKET, size, number, high, low, len(packet), length)
+        head = struct.pack("<IIIIIII", pcapng.PACKET, size, number, high, low, len(packet), length)
         self._call(self._file.write, b"".join((head, packet, padding, options, struct.pack("<I", size))))
         self.packets += 1
         self.size += size

@@ -40,14 +40,15 @@ _MAX_READ_SIZE = LARGEST_FRAME + 64
 """How many bytes of a block are read: the largest frame plus its headers. The rest is skipped."""
 
 # Block types
-_SECTION = 0x0A0D0D0A
-_INTERFACE = 1
+SECTION = 0x0A0D0D0A
+INTERFACE = 1
 _OLD_PACKET = 2
 _SIMPLE_PACKET = 3
-_PACKET = 6  # the "enhanced" packet block, which is what current programs write
+STATISTICS = 5
+PACKET = 6  # the "enhanced" packet block, which is what current programs write
 _JOURNAL = 9
 _SECRETS = 10
-_APPLE_PROCESS = 0x80000001
+APPLE_PROCESS = 0x80000001
 
 # Sizes and offsets in bytes, from the start of a block
 _BODY_AT = 8
@@ -65,14 +66,14 @@ _SIMPLE_DATA_AT = 12
 _SIMPLE_OVERHEAD = 16
 _MAX_PADDING = 3
 """Blocks, packet data and options are all padded to a multiple of four bytes."""
-_MIN_BLOCK_SIZES = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
+_MIN_BLOCK_SIZES = {INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
 _VERSIONS = {(1, 0), (1, 2)}
 """Some programs write 1.2, but the format is the same as 1.0."""
 _BYTE_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
 
 # Custom blocks, and others without a packet
 _CUSTOM_BLOCKS = frozenset({0x0BAD, 0x40000BAD})
-_COPYABLE_BLOCK = 0x0BAD
+COPYABLE_BLOCK = 0x0BAD
 """The type of custom blocks that programs may copy to another file."""
 _NUMBERED_BLOCKS = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
 """Blocks without a packet that Wireshark numbers as frames: custom blocks, systemd journal entries, Sysdig events."""
@@ -89,8 +90,8 @@ _INTERFACE_OVERHEAD = 256
 """The estimated memory that an interface takes, on top of its block."""
 
 _UNKNOWN_DROP_COUNT = 0xFFFF
-_END_OF_OPTIONS = bytes(4)
-_NO_REMARKS = Remarks(b"", b"", b"")
+END_OF_OPTIONS = bytes(4)
+NO_REMARKS = Remarks(b"", b"", b"")
 _new = tuple.__new__
 """Creates a NamedTuple in half the time that calling its class takes."""
 
@@ -153,7 +154,7 @@ class _BlockReader:
             kind, block_size = read_block_header(buffer, at)
 
             # A section's type reads the same in both byte orders, but its length has to be read again.
-            if kind == _SECTION:
+            if kind == SECTION:
                 if at + _MIN_SECTION_SIZE > buffered:
                     buffer = feed.more(buffer[at:], _MIN_SECTION_SIZE)
                     at, buffered = 0, len(buffer)
@@ -179,7 +180,7 @@ class _BlockReader:
             if read_size == block_size and buffer[end - 4 : end] != buffer[at + 4 : at + 8]:
                 raise self._damaged()
 
-            if kind == _PACKET:
+            if kind == PACKET:
                 room = block_size - _PACKET_OVERHEAD
                 if room < 0:
                     raise self._damaged()
@@ -223,9 +224,9 @@ class _BlockReader:
         if kind == _OLD_PACKET:
             return self._old_packet(block, block_size)
 
-        if kind == _INTERFACE:
+        if kind == INTERFACE:
             self._add_interface(block)
-        elif kind == _SECTION:
+        elif kind == SECTION:
             self._section = copyable_options(block[_SECTION_OPTIONS_AT:-_TRAILER_SIZE], order, SECTION_OPTIONS)
         elif kind == _SECRETS:  # we don't use them, but we reject the same files as Wireshark
             (secrets_size,) = struct.unpack_from(order + "I", block, 12)
@@ -233,9 +234,9 @@ class _BlockReader:
                 raise self._damaged()
         elif self._is_process_block(kind, block, block_size):
             has_room = block_size <= _MAX_PROCESS_SIZE and len(self._processes.blocks) < MAX_PROCESSES
-            if kind == _COPYABLE_BLOCK and has_room:
+            if kind == COPYABLE_BLOCK and has_room:
                 self._processes.blocks.append(_little_endian_process(block[_BODY_AT:-_TRAILER_SIZE], order))
-        elif kind == _APPLE_PROCESS:
+        elif kind == APPLE_PROCESS:
             if len(self._processes.apple_blocks) < MAX_PROCESSES:
                 self._processes.apple_blocks.append(_little_endian_apple_process(block, order))
         elif kind in _NUMBERED_BLOCKS:
@@ -257,7 +258,7 @@ class _BlockReader:
         frame = self._frame(block, _PACKET_DATA_AT, index, time_high << 32 | time_low, captured, room, length)
         if dropped == _UNKNOWN_DROP_COUNT:
             return frame
-        remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
+        remarks = frame.remarks if isinstance(frame, RemarkedFrame) else NO_REMARKS
         options = encode_option(DROP_COUNT, struct.pack("<Q", dropped)) + remarks.packet
         remarked = RemarkedFrame(*frame)
         remarked.remarks = remarks._replace(packet=copyable_options(options, "<", PACKET_OPTIONS))
@@ -311,7 +312,7 @@ class _BlockReader:
             options_at = at + padded(captured)
             options = _packet_options(block[options_at : at + room], self._order)
             remarks = remarks._replace(packet=options)
-        if remarks is _NO_REMARKS and not self._processes.blocks:
+        if remarks is NO_REMARKS and not self._processes.blocks:
             return _new(Frame, values)
         frame = _new(RemarkedFrame, values)
         frame.remarks = remarks
@@ -330,7 +331,7 @@ def _little_endian_apple_process(block: bytes, order: str) -> bytes:
         return b""
     (process_id,) = struct.unpack_from(order + "I", block, _BODY_AT)
     options = copyable_options(block[_BODY_AT + 4 : -_TRAILER_SIZE], order, APPLE_PROCESS_OPTIONS)
-    return struct.pack("<I", process_id) + options + _END_OF_OPTIONS
+    return struct.pack("<I", process_id) + options + END_OF_OPTIONS
 
 
 def _little_endian_process(body: bytes, order: str) -> bytes:
@@ -339,7 +340,7 @@ def _little_endian_process(body: bytes, order: str) -> bytes:
         return body
     fixed_fields = struct.pack("<IIII", *struct.unpack_from(">IIII", body))
     options = starmap(encode_option, read_options(body[len(fixed_fields) :], order))
-    return fixed_fields + b"".join(options) + _END_OF_OPTIONS
+    return fixed_fields + b"".join(options) + END_OF_OPTIONS
 
 
 def _interface(block: bytes, order: str, section: bytes) -> _Interface:
@@ -355,8 +356,8 @@ def _interface(block: bytes, order: str, section: bytes) -> _Interface:
             (offset,) = struct.unpack(order + "q", value)
     options = copyable_options(option_bytes, order, INTERFACE_OPTIONS)
     remarks = Remarks(b"", options, section, offset, order == ">" and linktype in TO_LITTLE_ENDIAN)
-    if remarks == _NO_REMARKS:
-        remarks = _NO_REMARKS  # ``_frame`` compares by identity, which is faster
+    if remarks == NO_REMARKS:
+        remarks = NO_REMARKS  # ``_frame`` compares by identity, which is faster
     is_power_of_two = resolution & 0x80
     if is_power_of_two:  # we convert those to nanoseconds
         decimals, shift = 9, resolution & 0x7F
