@@ -8,7 +8,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from types import TracebackType
 from typing import Any, TypeAlias, TypeVar
 
@@ -167,7 +167,7 @@ IP_RECVERR, IPV6_RECVERR = 11, 25
 """Linux socket options that report a closed port even on an unconnected socket."""
 
 
-class Line:
+class Line(AbstractContextManager["Line"]):
     """A UDP socket that sends to one address and receives answers from any address. Receiving never blocks.
 
     A node that listens on all of its machine's addresses may answer from a different one than we sent to. Such answers
@@ -224,9 +224,6 @@ class Line:
     def close(self) -> None:
         """Close the UDP socket."""
         self._socket.close()
-
-    def __enter__(self) -> Line:
-        return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self.close()

@@ -13,7 +13,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from multiprocessing import get_context
 from multiprocessing.connection import Connection
 from queue import SimpleQueue
@@ -107,7 +107,7 @@ def _answer(served: object, method: str, arguments: tuple[object, ...]) -> tuple
         return None, error
 
 
-class Workers:
+class Workers(AbstractContextManager["Workers"]):
     """Several worker processes that share tasks. Use it as a context manager, which stops the workers on exit."""
 
     def __init__(self, workers: Iterable[Worker]) -> None:
@@ -146,9 +146,6 @@ class Workers:
             return task(worker)
         finally:
             self._free.put(worker)
-
-    def __enter__(self) -> Workers:
-        return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         for worker in self.all:

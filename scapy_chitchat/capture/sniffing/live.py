@@ -26,7 +26,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from itertools import repeat
 from math import inf
 
@@ -59,7 +59,7 @@ _FRAMES_PER_TICK = 64
 _NANOSECOND_DECIMALS = 9
 
 
-class LiveSource:
+class LiveSource(AbstractContextManager["LiveSource"]):
     """A live capture. Use it as a context manager, and create it in the main thread, which receives the signals.
 
     ``say``: called with each line for the user. Raises CaptureError or OSError if the capture can't start. A later
@@ -298,9 +298,6 @@ class LiveSource:
     def _save_backlog(self) -> int:
         """Run the main loop to its end without passing the frames on, and return how many there were."""
         return sum(frame is not None for frame in self._main_loop())
-
-    def __enter__(self) -> LiveSource:
-        return self
 
     def __exit__(self, *error: object) -> None:
         """Save the frames from before the end that were not yielded, and close everything."""
