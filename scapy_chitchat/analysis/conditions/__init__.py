@@ -27,7 +27,6 @@ faults.py adds what the diagnosis reports, and ``flatten`` picks the one status 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import NamedTuple
@@ -37,6 +36,7 @@ from scapy_chitchat.analysis.conditions.routine import STARTING, Routine, retire
 from scapy_chitchat.analysis.conditions.status import NOTHING_KNOWN, Condition, Span, Status, flatten
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.cluster import NodeState
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis import caveats
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
@@ -126,25 +126,17 @@ def members_by_cluster(assessment: Assessment, feed: EngineFeed) -> dict[str, Me
 
 def _members(cluster: ClusterAssessment, is_readable: bool) -> Members:
     reach = cluster.facts.reach
-    generations: defaultdict[str, list[Lifetime]] = defaultdict(list)
-    for generation in reach.past.members:
-        generations[generation.node_id].append(generation)
-    outages: defaultdict[str, list[Outage]] = defaultdict(list)
-    for outage in cluster.outages:
-        outages[outage.member.node_id].append(outage)
-
+    outages = grouped(cluster.outages, attrgetter("member.node_id"))
     routine = Routine(cluster.facts, is_judged=is_readable and caveats.is_judged(reach))
     faults = Faults(cluster)
     by_name = {}
-    for node_id in generations:
-        spans = [*routine.spans(generations[node_id], outages[node_id]), *faults.spans[node_id]]
-        if all(generation.is_gone for generation in generations[node_id]):
-            spans = _with_retirement(spans, generations[node_id], outages[node_id], faults, cluster)
+    for node_id, generations in grouped(reach.past.members, attrgetter("node_id")).items():
+        spans = [*routine.spans(generations, outages[node_id]), *faults.spans[node_id]]
+        if all(generation.is_gone for generation in generations):
+            spans = _with_retirement(spans, generations, outages[node_id], faults, cluster)
         restarts = sorted(_restarts(outages[node_id], faults, reach.began))
-        by_identity = {
-            (generation.generation_id, generation.address): generation for generation in generations[node_id]
-        }
-        heard = [generation for generation in generations[node_id] if generation.lived]
+        by_identity = {(generation.generation_id, generation.address): generation for generation in generations}
+        heard = [generation for generation in generations if generation.lived]
         last_heard = max(heard, key=attrgetter("last"), default=None)
         by_name[node_id] = MemberHistory(node_id, flatten(spans), restarts, by_identity, last_heard)
     return Members(by_name)

@@ -9,6 +9,7 @@ from scapy_chitchat.analysis.formatting.events import UNMATCHED
 from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.analysis.formatting.views import Views
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.text import counted
@@ -93,14 +94,11 @@ def key_count(part: NodeState | ReplicaState) -> str:
 
 def lacks(coverage: Iterable[Coverage], only: Container[str] = ()) -> Iterator[str]:
     """Yield lines about traffic that is missing from a capture, for all clusters or for the cluster_ids in ``only``."""
-    clusters: dict[str, list[str]] = {}
-    for part in coverage:
-        if not only or part.cluster_id in only:
-            clusters.setdefault(part.text, []).append(part.cluster_id)
-    several = sum(map(len, clusters.values())) > 1
-    for text, cluster_ids in clusters.items():
+    selected = [part for part in coverage if not only or part.cluster_id in only]
+    for text, parts in grouped(selected, lambda part: part.text).items():
         if text:
-            yield f"{names(cluster_ids, most=3)}: {text}" if several else text
+            cluster_ids = [part.cluster_id for part in parts]
+            yield f"{names(cluster_ids, most=3)}: {text}" if len(selected) > 1 else text
 
 
 def guesses(estimates: Estimates) -> Iterator[str]:
