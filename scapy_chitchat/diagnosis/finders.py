@@ -151,32 +151,20 @@ def behind(facts: ClusterFacts) -> Iterator[Episode]:
 def digests(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode if digests nearly fill a datagram, or else if answers were too large for one."""
     near_limit = _latest(facts.events.by_kind["digest-near-limit"])
-    if near_limit:
-        yield from _large_digests(near_limit, facts)
+    by_node = near_limit or _latest(facts.events.by_kind["oversized-answer"])
+    if not by_node:
         return
-    unsent = _latest(facts.events.by_kind["oversized-answer"])
-    if unsent:
-        yield from _unsent_answers(unsent, facts)
-
-
-def _large_digests(by_node: dict[str, EventSeries], facts: ClusterFacts) -> Iterator[Episode]:
     events = _combined(by_node.values())
-    words = partial(wording.large_digest, [series.last for series in by_node.values()])
-    episode = Episode(
-        kind="digest-limit", severity="problem", nodes=sorted(by_node), since=events.first.time, words=words
-    )
-    yield from _if_current(episode, events.last, facts, is_ongoing=facts.reach.is_near_limit)
-
-
-def _unsent_answers(by_node: dict[str, EventSeries], facts: ClusterFacts) -> Iterator[Episode]:
-    events = _combined(by_node.values())
-    if events.times < MIN_REPEATS:
+    if near_limit:
+        words = partial(wording.large_digest, [series.last for series in near_limit.values()])
+    elif events.times >= MIN_REPEATS:
+        words = partial(wording.unsent_answers, events.first, events.times)
+    else:
         return  # We may be wrong in thinking that the node read a Syn, so one missing answer proves nothing.
-    words = partial(wording.unsent_answers, events.first, events.times)
     episode = Episode(
         kind="digest-limit", severity="problem", nodes=sorted(by_node), since=events.first.time, words=words
     )
-    yield from _if_current(episode, events.last, facts)
+    yield from _if_current(episode, events.last, facts, is_ongoing=bool(near_limit) and facts.reach.is_near_limit)
 
 
 # --- names, addresses and cluster_ids ---

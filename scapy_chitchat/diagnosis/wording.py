@@ -81,11 +81,6 @@ def _addresses(event: Event) -> str:
     return names(event.addresses) if isinstance(event.addresses, list) else "?"
 
 
-def _number(value: object) -> int:
-    """Return an optional field of an event as a number, which is 0 if the field isn't set."""
-    return value if isinstance(value, int) else 0
-
-
 # --- nodes that don't hear each other ---
 
 
@@ -200,7 +195,7 @@ def ingester_failed(episode: Episode) -> Words:
 def stuck(event: Event, missing_versions: int, episode: Episode) -> Words:
     """Describe a node with a key-value that is too large to fit in a datagram."""
     who = names(episode.nodes)
-    last_sent = _number(event.from_version_excluded)
+    last_sent = event.from_version_excluded or 0
     if missing_versions == 1:
         versions = f"version {last_sent + 1:,}"
     else:
@@ -242,13 +237,13 @@ def many_changes(rate: int, episode: Episode) -> Words:
 
 def large_digest(events: Sequence[Event], episode: Episode) -> Words:
     """Describe digests that nearly fill a datagram."""
-    largest = max(events, key=lambda event: _number(event.bytes))
+    largest = max(events, key=lambda event: event.bytes or 0)
     is_ = tense(episode, "is", "was")
     return Words(
-        f"The digest {is_} {_number(largest.bytes):,} bytes long. Above "
+        f"The digest {is_} {largest.bytes or 0:,} bytes long. Above "
         f"{DIGEST_PANICS_ABOVE:,} bytes, nodes can panic and stop gossiping. Use shorter node_ids, or switch to "
         "protocol V1 if all nodes support it (chitchat 0.12 or later).",
-        [f"{_frame(largest)}: a digest with {_number(largest.entries):,} entries"],
+        [f"{_frame(largest)}: a digest with {largest.entries or 0:,} entries"],
         Suggestion("timeline --kind digest-near-limit"),
     )
 
