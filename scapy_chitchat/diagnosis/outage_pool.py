@@ -17,7 +17,7 @@ from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 
 Wording = Callable[[OutageHistory, Sequence[Outage], Episode], Words]
 """A function from outage_wording.py."""
-UnheardWording = Callable[[str, Sequence[Outage], Episode], Words]
+UnheardWording = Callable[[str, OutageHistory, Sequence[Outage], Episode], Words]
 """``wording.not_heard`` or a variant of it. The first argument is the command to suggest."""
 
 
@@ -39,11 +39,6 @@ class OutagePool:
 
     def claim(self, outages: list[Outage], words: Wording, *, kind: ProblemKind, severity: Severity) -> Episode:
         """Take outages out of the pool, and return an episode that runs from the first of them to the last."""
-        return self._claim(kind, severity, outages, partial(words, self._history, outages))
-
-    def _claim(
-        self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Callable[[Episode], Words]
-    ) -> Episode:
         for outage in outages:
             self.discard(outage)
         began = self._facts.reach.began
@@ -62,7 +57,7 @@ class OutagePool:
             outages=outages,
             loses_metastore=loses_metastore,
             is_dropped=is_dropped,
-            words=words,
+            words=partial(words, self._history, outages),
         )
 
     def claim_series(self, outages: list[Outage], words: Wording, *, kind: ProblemKind, severity: Severity) -> Episode:
@@ -89,13 +84,14 @@ class OutagePool:
         if not capturing:
             return episode
         unheard = sorted({outage.member.node_id for outage in uncaptured})
-        return replace(episode, nodes=capturing, others=unheard, words=partial(wording.not_heard, command, uncaptured))
+        words = partial(wording.not_heard, command, self._history, uncaptured)
+        return replace(episode, nodes=capturing, others=unheard, words=words)
 
     def claim_unheard(
         self, outages: list[Outage], capturing: list[str], words: UnheardWording, *, severity: Severity
     ) -> Episode:
         """Claim the outages of nodes that the ``capturing`` nodes don't hear, in an episode about the latter."""
-        episode = self._claim("unreachable", severity, outages, partial(words, "state --wide", outages))
+        episode = self.claim(outages, partial(words, "state --wide"), kind="unreachable", severity=severity)
         return replace(episode, nodes=capturing, others=episode.nodes)
 
     def _includes_last_metastore(self, outages: Sequence[Outage]) -> bool:
