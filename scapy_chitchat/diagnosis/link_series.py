@@ -151,7 +151,7 @@ def ongoing_series(
     links: Sequence[Link], has_failed: OutcomeTest, now: int, *, min_failures: int, min_length: int
 ) -> Iterator[Series]:
     """Yield the series that are still going on, and that have enough failures over a long enough time."""
-    failed = _failed_requests([link for link in links if link.is_troubled], has_failed)
+    failed = failures_by_link(links, has_failed)
     for group in _group_by_hub(list(failed), links):
         times = sorted(outcome.time for link in group.links for outcome in failed[link])
         patience = _patience(times)
@@ -217,7 +217,7 @@ def _scattered_failures(links: Sequence[Link], has_failed: OutcomeTest) -> dict[
     troubled = [link for link in links if link.is_troubled]
     if not troubled or frozenset.intersection(*(link.ends for link in troubled)):
         return {}  # This is the usual case, so don't spend time on the outcomes.
-    return _failed_requests(troubled, has_failed)
+    return failures_by_link(troubled, has_failed)
 
 
 def _are_evenly_spread(counts: Sequence[LinkCount]) -> bool:
@@ -257,11 +257,11 @@ def _patience(times: Sequence[int]) -> int:
     return max(_MIN_PATIENCE, _PATIENCE_FACTOR * (times[-1] - times[0]) // len(times))
 
 
-def _failed_requests(links: Iterable[Link], has_failed: OutcomeTest) -> dict[Link, list[Outcome]]:
-    """Return the failed requests on each link that has any."""
+def failures_by_link(links: Iterable[Link], has_failed: OutcomeTest) -> dict[Link, list[Outcome]]:
+    """Return the failed requests on each troubled link that has any."""
     failed = {}
     for link in links:
-        outcomes = list(filter(has_failed, link.outcomes))
+        outcomes = list(filter(has_failed, link.outcomes)) if link.is_troubled else []
         if outcomes:
             failed[link] = outcomes
     return failed

@@ -30,6 +30,7 @@ from scapy_chitchat.diagnosis.link_series import (
     LinkDirection,
     OutcomeTest,
     Series,
+    failures_by_link,
     ongoing_series,
     widespread_series,
     worst_links,
@@ -141,13 +142,7 @@ def _is_held_up(outcome: Outcome) -> bool:
 
 def _ignored(links: Sequence[Link], _: ClusterFacts) -> _Found:
     """Find the nodes that can't read protocol V1: they answer everything except V1 Syns."""
-    failed = {}
-    for link in links:
-        if link.is_troubled:
-            lost = list(filter(_is_lost, link.outcomes))
-            if lost and _only_loses_v1_syns(link, lost):
-                failed[link] = lost
-
+    failed = {link: lost for link, lost in failures_by_link(links, _is_lost).items() if _only_loses_v1_syns(link, lost)}
     times = [outcome.time for lost in failed.values() for outcome in lost]
     is_clear_on_one_link = any(len(lost) >= _MIN_IGNORED_ON_ONE_LINK for lost in failed.values())
     if len(times) >= MANY_REQUESTS or is_clear_on_one_link:
