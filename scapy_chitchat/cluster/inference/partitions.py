@@ -261,8 +261,7 @@ class Splits:
             lost_from=self._lost_from(groups, unheard.keys(), since),
         )
         self._ongoing.append(split)
-        if not split.are_strangers:
-            self._report(split)
+        self._report(split)
 
     def _last_contacts(self, groups: list[set[int]], unheard: Unheard) -> list[int]:
         """Return when nodes last heard the nodes in other groups that they know of, but no longer hear.
@@ -328,8 +327,7 @@ class Splits:
         have_sides_merged = any(len(split.sides_of(group)) > 1 for group in groups)
         if have_sides_merged:
             split.end_as_healed(now, {self._ids[generation].node_id for generation in active})
-            if not split.are_strangers:
-                self._report(split)
+            self._report(split)
             return
 
         last_with_two_sides = self._last_with_two_sides(split)
@@ -349,12 +347,10 @@ class Splits:
         return max(second_latest, split.since)
 
     def _report(self, split: Split) -> None:
-        fields: dict[str, object] = {"sides": split.sides, "since": split.since}
-        if split.until:
-            fields["until"] = split.until
-        if split.from_start:
-            fields["from_start"] = True
-        self._emit("split", None, **fields)
+        if split.are_strangers:
+            return
+        until, from_start = split.until or msgspec.UNSET, split.from_start or msgspec.UNSET
+        self._emit("split", None, sides=split.sides, since=split.since, until=until, from_start=from_start)
 
 
 def _index_by_generation(groups: Iterable[Iterable[int]]) -> dict[int, int]:
