@@ -45,6 +45,8 @@ _NODE = (
     Column("gossip_advertise_addr", "text", "The address that the node advertises."),
 )
 
+_STREAM_MEANING = "The decompressed digest or delta that the offset refers to. Null if it refers to the message itself."
+
 _MESSAGES = (
     *_MESSAGE,
     Column("length", "u64", "How many bytes of the datagram were captured."),
@@ -53,11 +55,7 @@ _MESSAGES = (
     Column("type", "text", f"{one_of(*MessageType.__members__)}. Null if the header is damaged."),
     Column("error", "text", "The code of the error that makes a node drop the message. Null if none was found."),
     Column("error_offset", "u64", "The byte offset of the error."),
-    Column(
-        "error_stream",
-        "text",
-        "The decompressed digest or delta that the offset refers to. Null if it refers to the message itself.",
-    ),
+    Column("error_stream", "text", _STREAM_MEANING),
     Column("error_text", "text", "What this means for a node. A given code always has the same text."),
     Column("error_detail", "text", "The specific values and names involved."),
 )
@@ -93,11 +91,7 @@ _FINDINGS = (
     Column("code", "text", "The finding's code."),
     Column("severity", "text", "`error` if a node would drop the message, otherwise `warning` or `note`."),
     Column("offset", "u64", "The byte offset of the finding."),
-    Column(
-        "stream",
-        "text",
-        "The decompressed digest or delta that the offset refers to. Null if it refers to the message itself.",
-    ),
+    Column("stream", "text", _STREAM_MEANING),
     Column("text", "text", "What this means for a node. A given code always has the same text."),
     Column("detail", "text", "The specific values and names involved."),
 )
