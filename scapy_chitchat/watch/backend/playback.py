@@ -19,7 +19,8 @@ class Playback:
     def __init__(self, speed: float | None, *, can_rewind: bool = True) -> None:
         """``speed``: 2 plays files at double speed; None is for live traffic, whose frames are always due."""
         self.speed = speed
-        self._can_rewind = can_rewind
+        self.can_rewind = can_rewind
+        """Whether a playback could go back in time, which pipes rule out. This means nothing for live traffic."""
         self.first = 0
         """The time of the first frame."""
         self.position = 0
@@ -51,7 +52,7 @@ class Playback:
 
     def seek(self, time: int) -> None:
         """Jump to a time, or as close to it as the source allows."""
-        earliest = self.first if self._can_rewind else self.position
+        earliest = self.first if self.can_rewind else self.position
         goal = max(time, earliest)
         is_backwards = goal < self.position
         if self._has_ended and not is_backwards and not self.must_rewind:

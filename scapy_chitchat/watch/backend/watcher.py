@@ -51,7 +51,7 @@ class Watcher:
     """The thread that passes the messages of a source to a model when they are due, and publishes snapshots.
 
     This class has no lock. Only the engine's thread changes the model, and it publishes a snapshot by replacing
-    ``latest`` in a single assignment. The view's thread reads, and leaves requests (in ``_playback``, ``_requests`` and
+    ``latest`` in a single assignment. The view's thread reads, and leaves requests (in ``playback``, ``_requests`` and
     ``_stopped``), which the engine's thread picks up between messages.
     """
 
@@ -62,7 +62,8 @@ class Watcher:
         self._source = source
         self._new_model = partial(WatchModel, settings, source.names, poll)
         self._model = self._new_model()
-        self._playback = Playback(speed, can_rewind=self.can_rewind)
+        self.playback = Playback(speed, can_rewind=not source.has_pipes)
+        """The view may read this, but must change it through ``play`` and ``seek``, which wake the thread."""
         self._requests = SnapshotRequests()
         self.latest = Snapshot()
         self.counters = Counters()
@@ -74,21 +75,6 @@ class Watcher:
         self._stopped = False
         self._wake = threading.Event()
         self._thread = threading.Thread(target=self._run, name="engine", daemon=True)
-
-    @property
-    def speed(self) -> float | None:
-        """The speed of the playback; None for live traffic."""
-        return self._playback.speed
-
-    @property
-    def can_rewind(self) -> bool:
-        """Whether a playback could go back in time, which pipes rule out. This means nothing for live traffic."""
-        return not self._source.has_pipes
-
-    @property
-    def destination(self) -> int:
-        """The time that the playback has reached or is seeking to, in nanoseconds since 1970."""
-        return self._playback.destination
 
     # --- for the view: none of these methods waits, except join ---
 
@@ -118,7 +104,7 @@ class Watcher:
 
     def play(self, playing: bool) -> None:
         """Continue the playback of files, or pause it."""
-        self._playback.play(playing)
+        self.playback.play(playing)
         self._wake.set()
 
     def seek(self, target: int) -> None:
@@ -126,7 +112,7 @@ class Watcher:
 
         Going back reads the files again, so the time of a verdict may then differ by less than a round.
         """
-        self._playback.seek(target)
+        self.playback.seek(target)
         self._wake.set()
 
     def frames(self) -> list[Frame]:
@@ -138,16 +124,16 @@ class Watcher:
     def _run(self) -> None:
         while not self._stopped:
             self._read()
-            if not self._playback.must_rewind:
+            if not self.playback.must_rewind:
                 self._stay_at_end()
-            if self._playback.must_rewind:
+            if self.playback.must_rewind:
                 self._model = self._new_model()
                 self.counters = Counters()  # the same frames are about to be counted again
-                self._playback.rewound()
+                self.playback.rewound()
 
     def _is_cancelled(self) -> bool:
         """Return True if the user has closed the view or gone back in time."""
-        return self._stopped or self._playback.must_rewind
+        return self._stopped or self.playback.must_rewind
 
     def _read(self) -> None:
         """Read the source from its start, until it ends or the user cancels.
@@ -156,7 +142,7 @@ class Watcher:
         """
         try:
             for message in self._source.messages(self._paced_frames(), self.counters):
-                self._playback.reached(message.datagram.nanoseconds)
+                self.playback.reached(message.datagram.nanoseconds)
                 self._model.message_captured(message)
                 if self._requests.take():
                     self._publish()
@@ -180,9 +166,9 @@ class Watcher:
 
     def _wait_until(self, frame_time: int) -> None:
         while not self._is_cancelled():
-            if self._playback.advance_towards(frame_time, time.monotonic()):
+            if self.playback.advance_towards(frame_time, time.monotonic()):
                 return
-            self._idle(self._playback.position)
+            self._idle(self.playback.position)
             self._sleep()
 
     def _idle(self, now: int) -> None:
@@ -198,7 +184,7 @@ class Watcher:
     def _stay_at_end(self) -> None:
         """Publish snapshots of the end of the files, until the user cancels."""
         self._model.capture_ended()
-        self._playback.capture_ended()
+        self.playback.capture_ended()
         self.at_end = True
         while not self._is_cancelled():
             if self._requests.take():
@@ -212,7 +198,7 @@ class Watcher:
         ``idle_time``: how far the clock has advanced while we were waiting for a frame. Without it, the nodes are
         judged as of the engine's last message.
         """
-        playback = self._playback
+        playback = self.playback
         if playback.is_seeking:  # only report progress; the full snapshot follows when the seek is done
             self.latest = self.latest._replace(seeking=True, messages=self._model.messages, now=playback.position)
             return

@@ -136,7 +136,7 @@ class ScreenHost(App[None]):
         """Return the response to the last key press if there is one, or else the state of the playback."""
         if self.message:
             return Text(self.message, f"bold {colors.ACCENT}")
-        playback = status.playback_state(self.snapshot, self.watcher.speed, is_paused=self.paused)
+        playback = status.playback_state(self.snapshot, self.watcher.playback.speed, is_paused=self.paused)
         return status.status_line(self.snapshot, playback, self.clock, self.source, width)
 
     def say(self, message: str) -> None:
@@ -163,7 +163,7 @@ class ScreenHost(App[None]):
 
     def action_skip(self, seconds: int) -> None:
         """Go forward in the capture by a number of seconds, or back if the number is negative."""
-        self._seek(self.watcher.destination + seconds * SECOND)
+        self._seek(self.watcher.playback.destination + seconds * SECOND)
 
     def action_end(self) -> None:
         """Go to the end of the files."""
@@ -189,7 +189,7 @@ class ScreenHost(App[None]):
     def _seek(self, nanoseconds: int) -> None:
         if not self.check_seekable():
             return
-        if nanoseconds < self.snapshot.now and not self.watcher.can_rewind:
+        if nanoseconds < self.snapshot.now and not self.watcher.playback.can_rewind:
             self.say("A pipe cannot be rewound: save it with w, and watch the file.")
             return
         self.watcher.seek(nanoseconds)
