@@ -182,10 +182,6 @@ class FieldsWriter:
         """Trace ``function(pkt, *arguments)`` for a packet that has the fields that were written so far."""
         return self._tracer.trace(function, *arguments).outcome
 
-    def condition(self, field: AnyField) -> str:
-        """Return the Lua condition under which a ConditionalField is in the message."""
-        return as_condition(self.result_of(_condition_function(field)))
-
     def variable(self, name: str) -> str:
         """Return the Lua variable that stores a field's value."""
         if re.fullmatch(r"[A-Za-z_]\w*", name) and name not in RESERVED:
@@ -240,7 +236,7 @@ class FieldsWriter:
 
     def _write_conditional(self, fields: Sequence[AnyField]) -> int:
         """Write one ``if`` for the leading fields that have the same condition. Return the number of those fields."""
-        condition = self.condition(fields[0])
+        condition = as_condition(self.result_of(_condition_function(fields[0])))
         group = [unwrapped(fields[0])]
         for field in map(unwrapped, fields[1:]):
             if not self._can_join(group, field, condition):
