@@ -18,6 +18,7 @@ from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import PCAPS
 from tests.support.alerts import (
+    MISSING,
     OUTAGE,
     SCRAPE_INTERVAL,
     alert_rules,
@@ -344,6 +345,20 @@ def test_missing_nodes_only_page_after_a_restart_if_they_were_an_outage_before(t
         'chitchat_messages_total{type="Syn"}': messages,
     }
     assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
+
+
+@needs_promtool
+@pytest.mark.parametrize(("last_outage", "pages"), [(60, True), (0, False)])
+def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_path, last_outage, pages):
+    def of_pod(pod, name):
+        return name.replace("{", f'{{pod="{pod}",')
+
+    series = {
+        of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage],
+        of_pod("new", OUTAGE_SECONDS): [MISSING] * 4 + [0] * 20,
+        of_pod("new", DEAD_NODES): [MISSING] * 4 + [1] * 20,
+    }
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][:1] == (["7m"] if pages else [])
 
 
 @needs_promtool
