@@ -44,6 +44,9 @@ class Opaque:
             return False
         raise UnreadableError(self.REASON)
 
+    def __hash__(self) -> int:
+        raise UnreadableError(self.REASON)
+
     def __contains__(self, name: object) -> bool:
         raise UnreadableError(self.REASON)
 
@@ -52,7 +55,7 @@ class Opaque:
             return ""
         raise UnreadableError(self.REASON)
 
-    __bytes__ = __hash__ = __iter__ = __reversed__ = _refuse
+    __bytes__ = __iter__ = __reversed__ = _refuse
 
 
 class OpaqueBytes(Opaque):
