@@ -52,9 +52,11 @@ ip link set lo up
 mount -t proc proc "$folder/proc"
 mount --rbind /dev "$folder/dev"
 
+# Wine would ask its mount manager about the drive in every stat(), which doubles the time that Python takes to start.
 in_folder() {
     chroot "$folder" env -i -C /project HOME=/root PATH=/usr/bin LANG=C.UTF-8 TERM="${TERM:-xterm}" XDG_RUNTIME_DIR=/tmp \
-        WINEDEBUG=-all WINEPATH='Z:\opt\python;Z:\opt\python\Library\bin;Z:\opt\python\Scripts' "$@"
+        WINEDEBUG=-all WINEDLLOVERRIDES=mountmgr.sys= \
+        WINEPATH='Z:\opt\python;Z:\opt\python\Library\bin;Z:\opt\python\Scripts' "$@"
 }
 windows_python() { in_folder wine /opt/python/python.exe "$@"; }
 
