@@ -43,13 +43,16 @@ groups:
         # min_over_time: a pod that was removed long ago looks like an outage while the rest of its role restarts.
         # ALERTS: a restarted exporter counts from 0 again, so once the alert is firing, any outage keeps it firing.
         # resets: it also can't tell a failed host from old scale-downs, so we ask whether there was an outage before.
-        # last_over_time: the same for an exporter that came back with other labels, such as a new pod name.
+        # offset: resets misses an exporter that comes back with other labels, such as a new pod name. So we also look
+        # for one that is 4 to 8 minutes old, and another that disappeared while it was reporting an outage.
         expr: >-
           (max by (cluster, exported_cluster) (chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0)
-          or max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0)
-          and max by (cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[5m])) == 0
-          and max by (cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[8m]) > 0 and on (instance) resets(chitchat_messages_total[8m]) > 0
-          or last_over_time(chitchat_longest_outage_seconds[8m]) > 0 unless chitchat_longest_outage_seconds)
+          or max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0
+          and on (instance, cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[8m]) > 0 and max_over_time(chitchat_longest_outage_seconds[5m]) == 0)
+          and on (instance) resets(chitchat_messages_total[8m]) > 0)
+          or max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0
+          and on (instance, cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[5m]) == 0 and chitchat_longest_outage_seconds offset 4m unless chitchat_longest_outage_seconds offset 8m))
+          and on (cluster, exported_cluster) (last_over_time(chitchat_longest_outage_seconds[8m]) > 0 unless chitchat_longest_outage_seconds)
           or max by (cluster, exported_cluster) (chitchat_longest_outage_seconds or chitchat_problems{kind=~"dead|unreachable",severity="problem"}) > 0
           and on (cluster, exported_cluster) ALERTS{alertname="ChitchatMemberStaysDead",alertstate="firing"})
           unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (max_over_time(chitchat_problems{kind="split"}[2m])) > 0

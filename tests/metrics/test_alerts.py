@@ -348,15 +348,15 @@ def test_missing_nodes_only_page_after_a_restart_if_they_were_an_outage_before(t
 
 
 @needs_promtool
-@pytest.mark.parametrize(("last_outage", "pages"), [(60, True), (0, False)])
-def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_path, last_outage, pages):
+@pytest.mark.parametrize(("last_outage", "delay", "pages"), [(60, 0, True), (0, 0, False), (60, 11, False)])
+def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_path, last_outage, delay, pages):
     def of_pod(pod, name):
         return name.replace("{", f'{{pod="{pod}",')
 
     series = {
         of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage],
-        of_pod("new", OUTAGE_SECONDS): [MISSING] * 4 + [0] * 20,
-        of_pod("new", DEAD_NODES): [MISSING] * 4 + [1] * 20,
+        of_pod("new", OUTAGE_SECONDS): [MISSING] * (4 + delay) + [0] * 20,
+        of_pod("new", DEAD_NODES): [MISSING] * (4 + delay) + [1] * (14 - delay) + [0] * 6,
     }
     assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][:1] == (["7m"] if pages else [])
 
