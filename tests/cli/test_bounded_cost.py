@@ -72,7 +72,7 @@ def test_long_string_is_not_multiplied_by_the_number_of_items(line):
             assert output - usual_output < PRODUCT * 0.8, string
 
 
-@pytest.mark.parametrize("line", ["diagnose", "report -o out"])
+@pytest.mark.parametrize("line", ["diagnose", pytest.param("report -o out", marks=pytest.mark.long)])
 def test_idle_clusters_add_no_work_as_time_passes(line):
     def calls_for_another_minute(clusters):
         short, long = (write_capture(Path(f"{n}.pcap"), Sizes(clusters=clusters, seconds=n)) for n in (20, 80))

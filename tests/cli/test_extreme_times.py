@@ -109,7 +109,7 @@ _TESTED_DIFFERENTLY = {"watch", "fuzz run"}
 """``watch`` has its own test below, and ``fuzz run`` reads captures with the same code as ``fuzz generate``."""
 
 
-@pytest.fixture(params=EXTREMES)
+@pytest.fixture
 def extreme_capture(request, tmp_path, ahead_of_utc):
     start, jump_to, is_real_jump = EXTREMES[request.param]
     # One host's traffic is much faster to analyze, but doesn't show the blocked link.
@@ -124,6 +124,7 @@ def test_every_command_that_reads_captures_is_covered():
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ARGUMENTS)
+@pytest.mark.parametrize("extreme_capture", EXTREMES, indirect=True)
 def test_command_ends_with_a_documented_exit_code(command, extreme_capture, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for arguments in ARGUMENTS[command]:
@@ -133,7 +134,20 @@ def test_command_ends_with_a_documented_exit_code(command, extreme_capture, tmp_
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    "extreme_capture",
+    [
+        "earliest possible",
+        "exactly 0",
+        "across the year 9999",
+        "clock set centuries ahead",
+        "longest possible pause",
+        "back from the latest time",
+    ],
+    indirect=True,
+)
 def test_watch_shows_every_screen(extreme_capture):
+    """The test above gives every capture to the engine, so the screens only need one of each kind."""
     watching = pytest.importorskip("tests.support.watching")
     assert watching.text_of_every_screen(extreme_capture, zone="local")
 

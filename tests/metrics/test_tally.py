@@ -74,6 +74,7 @@ def test_tally_only_checks_the_engines_size_periodically(check_every_10_messages
 
 @pytest.mark.parametrize("limit_name", ["MOST_KNOWN", "MOST_HELD"])
 def test_flood_of_invented_nodes_restarts_the_engine(check_every_10_messages, monkeypatch, limit_name):
+    monkeypatch.setattr("gc.collect", Mock())  # it would go through all of pytest's objects at every restart
     limit = 60
     monkeypatch.setattr(f"scapy_chitchat.metrics.tally.{limit_name}", limit)
     script = ScriptedTally()

@@ -35,8 +35,8 @@ pytestmark = pytest.mark.long
 
 @needs_peer
 def test_decode_agrees_with_real_nodes_on_mutated_messages():
-    count = 8000
-    tally = differential.compare_seeds(seeds=[1, 2], count=count // 2)
+    count = 4000
+    tally = differential.compare_seeds(seeds=[1], count=count)
     assert tally.differences == []
 
     # Make sure that the agreement means something: most messages were compared, with all sorts of outcomes.

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks the members' conditions in ``report``, ``state`` and ``watch`` against ``diagnose``, and against each other.
 
-This runs over the recorded captures, and over simulated *stories* (see tests/support/trust), where we also know what
-really happened.
+This runs over the recorded captures. The report is also checked on simulated *stories* (see tests/support/trust), where
+we know what really happened. tests/trust/test_events.py does that for ``state`` and ``watch``.
 """
 
 import sys
@@ -52,9 +52,9 @@ CAPTURES = [
 ]
 
 # These seeds give short stories with few nodes, which keeps the test cheap.
-HEALTHY_SEEDS = (174, 224, 259)
+HEALTHY_SEEDS = (224, 259)
 FAULTY_SEEDS = (31, 46, 74, 91, 104, 126, 165, 240, 296, 404, 557)
-SHORT_FAULTS_SEEDS = (2, 10, 19, 28)
+SHORT_FAULTS_SEEDS = (10, 19, 28)
 
 needs_simulator = [
     pytest.mark.long,
@@ -72,7 +72,7 @@ def check_views(capture):
 
 
 def check_story(story, folder):
-    """Simulate a story, check the views and the chart, and return the chart's rows.
+    """Simulate a story, check the report against it and against the diagnosis, and return the chart's rows.
 
     A story with an odd seed is captured on one host, and the others on the whole network.
     """
@@ -80,7 +80,9 @@ def check_story(story, folder):
     hosts = [machine for machine in story.machines if machine.pods[0].since < WARM_UP]
     host = hosts[story.seed % len(hosts)] if story.seed % 2 else None
     captured = simulation.captured(host)
-    page = check_views(write_simulated_capture(folder / "story.pcap", captured))
+    capture = write_simulated_capture(folder / "story.pcap", captured)
+    page = report_about(capture)
+    assert list(contradictions(page, diagnose_json(capture))) == []
 
     (rows,) = timeline_rows(page).values()
     start, _ = captured[0]

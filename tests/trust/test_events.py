@@ -16,15 +16,16 @@ pytestmark = [
 
 
 @pytest.mark.parametrize(
-    ("story_class", "seed"),
+    ("story_class", "seed", "place"),
     [
-        pytest.param(Story, 3, id="crash loop"),
-        pytest.param(Story, 8, id="a key that keeps changing"),
-        pytest.param(HealthyStory, 7, id="rollout of 20 nodes"),
+        pytest.param(Story, 3, "network", id="crash loop"),
+        pytest.param(Story, 8, "network", id="a key that keeps changing"),
+        pytest.param(HealthyStory, 7, "host", id="rollout of 20 nodes"),
     ],
 )
-def test_events_and_tables_match_what_really_happened(story_class, seed, tmp_path):
-    failures = [str(result) for result in try_seed(seed, tmp_path, story_class, outputs=["events"]) if result.mistakes]
+def test_events_and_tables_match_what_really_happened(story_class, seed, place, tmp_path):
+    results = try_seed(seed, tmp_path, story_class, outputs=["events"], places=[place])
+    failures = [str(result) for result in results if result.mistakes]
     assert not failures, "\n".join(failures)
 
 

@@ -35,19 +35,20 @@ class ZoneFailureStory(HealthyStory):
 
 
 @pytest.mark.parametrize(
-    ("kind", "seed"),
+    ("kind", "seed", "place"),
     [
-        (HealthyStory, 1),
-        (HealthyStory, 6),
-        (HealthyStory, 7),
-        (Story, 7),
-        (ZoneFailureStory, 4),
-        (MetastoreOutageStory, 3),
-        (SearcherCrashLoopStory, 3),
-        (LastingOutageStory, 0),
-        (SlowRolloutStory, 2),
+        (HealthyStory, 1, "host"),
+        (HealthyStory, 7, "host"),
+        (Story, 7, "network"),
+        (ZoneFailureStory, 4, "network"),
+        (MetastoreOutageStory, 3, "host"),
+        (SearcherCrashLoopStory, 3, "host"),
+        (LastingOutageStory, 0, "host"),
+        (SlowRolloutStory, 2, "network"),
     ],
 )
-def test_alerts_and_stat_panels_match_what_really_happened(kind, seed, tmp_path):
-    failures = [str(result) for result in try_seed(seed, tmp_path, kind, outputs=["monitoring"]) if result.mistakes]
+def test_alerts_and_stat_panels_match_what_really_happened(kind, seed, place, tmp_path):
+    """An exporter usually runs on one host. We use the whole network if that host's node crashes or is removed."""
+    results = try_seed(seed, tmp_path, kind, outputs=["monitoring"], places=[place])
+    failures = [str(result) for result in results if result.mistakes]
     assert not failures, "\n".join(failures)

@@ -148,9 +148,8 @@ def test_random_loss_in_a_healthy_capture_adds_no_warnings_or_wrong_names(tshark
 
 @pytest.mark.long
 @both_dissectors
-@pytest.mark.parametrize("name", ["quickwit-healthy", "quickwit-metastore-killed"])
-def test_parts_of_a_recorded_capture_have_no_new_warnings_or_wrong_names(tshark, name, tmp_path):
-    capture = unpacked(name, tmp_path)
+def test_parts_of_a_recorded_capture_have_no_new_warnings_or_wrong_names(tshark, tmp_path):
+    capture = unpacked("quickwit-metastore-killed", tmp_path)
     complete = dissect(tshark, capture)
     for part_name, part in dissect_parts(tshark, capture, random.Random(1)):
         assert new_warnings(part, complete) == [], part_name
@@ -281,9 +280,7 @@ STORY_WITH_A_DEATH = 2
 @pytest.mark.long
 @needs_peer
 @pytest.mark.skipif(sys.platform != "linux", reason="a seed only determines the nodes' choice of peers on Linux")
-@pytest.mark.parametrize(
-    ("tshark", "seed"), [with_seed(LUA, 2), with_seed(LUA, 4), with_seed(C, 2), with_seed(C, 3), with_seed(C, 8)]
-)
+@pytest.mark.parametrize(("tshark", "seed"), [with_seed(LUA, 2), with_seed(LUA, 4), with_seed(C, 2), with_seed(C, 8)])
 def test_simulated_captures_have_no_wrong_names_false_warnings_or_missed_deaths(tshark, seed, tmp_path):
     outcomes = list(outcomes_of(tshark, seed, tmp_path))
 

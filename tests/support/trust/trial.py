@@ -51,19 +51,21 @@ class Result(NamedTuple):
         )
 
 
-def try_seed(seed, keep: Path, kind=Story, *, stop_at=None, outputs=(), truncated=False) -> list[Result]:
+def try_seed(
+    seed, keep: Path, kind=Story, *, stop_at=None, outputs=(), places=("network", "host"), truncated=False
+) -> list[Result]:
     """Judge four diagnoses of a story. If any is wrong, copy the captures to a folder under ``keep``.
 
     If ``stop_at`` is the name of a check, the remaining diagnoses are skipped once that check has failed. If you
-    name some ``outputs``, those are judged instead, on captures of the whole network and of one host. With
-    ``truncated``, those two captures are cut short in three ways, and their diagnoses are compared with the whole ones.
+    name some ``outputs``, those are judged instead, on captures from these ``places``: the whole network and one host.
+    With ``truncated``, both captures are cut short in three ways, and their diagnoses are compared with the whole ones.
     """
     with TemporaryDirectory() as temporary:
         results = []
         try:
             trial = _Trial(kind(seed), Path(temporary))
             views = trial.truncated_results() if truncated else trial.results()
-            for result in trial.output_results(outputs) if outputs else views:
+            for result in trial.output_results(outputs, places) if outputs else views:
                 results.append(result)
                 if any(check == stop_at for check, _ in result.mistakes):
                     break
@@ -115,10 +117,11 @@ class _Trial:
         else:
             yield self._part(several, self.folder / "hosts")
 
-    def output_results(self, outputs):
+    def output_results(self, outputs, places):
         story = self.story
         host = self.rng.choice([machine for machine in story.machines if machine.pods[0].since < WARM_UP])
-        for name, machine in (("network", None), ("host", host)):
+        for name in places:
+            machine = {"network": None, "host": host}[name]
             view = View([machine] if machine else story.machines)
             capture = write_simulated_capture(self.folder / f"{name}.pcap", self.simulation.captured(machine))
             truth = self._truth(view, [*story.faults, *story.routine])
