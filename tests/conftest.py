@@ -165,6 +165,11 @@ def pytest_configure() -> None:
         signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Start with the manual's examples. They wait for minutes, so running them last would leave the cores idle."""
+    items.sort(key=lambda item: item.path.name != "test_manual.py")
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """In CI, turn a skip into a failure, unless the missing thing can't be installed."""
