@@ -10,6 +10,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
+from scapy_chitchat.records.classes import KeyValueOp
 from tests.support.judging.traffic import time_of
 from tests.support.programs import needs_peer, needs_programs
 from tests.support.releases import NEWEST
@@ -41,7 +42,12 @@ class TestWithRealNodes:
         messages = list(read_messages(capture, counters=counters))
         assert {message.message.version for message in messages if message.message} == {0, 1}
         assert {message.source.rpartition(".")[0] for message in messages} == {"10.77.0"}  # the veth pair's network
-        assert counters.reassembled > 3
+
+        # One delta can carry the keys of both nodes at an end, so only one large datagram each way is certain.
+        assert counters.reassembled >= 2
+        large_values = {step.value for step in SCENARIOS["mixed-fragmented"].steps}
+        operations = [op for message in messages for op in getattr(message.message, "delta", ())]
+        assert {op.value for op in operations if isinstance(op, KeyValueOp)} >= large_values
 
     def test_kill_pause_and_set_steps_happen_and_are_logged(self, tmp_path):
         capture = tmp_path / "steps.pcap"
