@@ -16,7 +16,7 @@ ALIVE = 'chitchat_members{cluster="prod",state="alive"}'
 
 
 def alerts_within(minutes, folder, series):
-    seen = screens(folder, EXPORTER | series, range(60, minutes * 60 + 1, 60))
+    seen = screens(folder, EXPORTER | series, range(60, minutes * 60 + 1, 60), panels={})
     return {alert for screen in seen.values() for alert in screen.alerts}
 
 

@@ -149,4 +149,5 @@ def run_rule_test(folder: Path, test: dict[str, Any]) -> subprocess.CompletedPro
     path = folder / "alerts_test.yml"
     contents = {"rule_files": [str(ALERTS_FILE)], "evaluation_interval": test["interval"], "tests": [test]}
     path.write_text(json.dumps(contents))  # JSON is valid YAML, and much faster to write
-    return subprocess.run([PROMTOOL, "test", "rules", path], capture_output=True, text=True, check=False)
+    env = os.environ | {"GOGC": "800"}  # by default, promtool spends much of its time collecting garbage
+    return subprocess.run([PROMTOOL, "test", "rules", path], env=env, capture_output=True, text=True, check=False)

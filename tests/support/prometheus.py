@@ -39,9 +39,9 @@ class Screen(NamedTuple):
     stats: list[Stat]
 
 
-def screens(folder, series, seconds) -> dict[int, Screen]:
+def screens(folder, series, seconds, panels=STAT_PANELS) -> dict[int, Screen]:
     """Return the screen at each of these ``seconds``. The values in ``series`` use promtool's notation."""
-    queries = {title: _query(panel) for title, panel in STAT_PANELS.items()}
+    queries = {title: _query(panel) for title, panel in panels.items()}
     results = _evaluate(folder, series, [_FIRING, *queries.values()], seconds)
     by_second = {}
     for second in seconds:

@@ -28,6 +28,8 @@ from scapy_chitchat.wire.conditions import OnlyIf
 from tests.wire.samples import draw
 
 DRAWS = 60
+REBUILT_DRAWS = 15
+"""Rebuilding is slow, and the forms draw much the same packets, so each one only rebuilds a few."""
 UNSENT_FIELD = {0: "digest_blocks", 1: "digest_count"}
 
 
@@ -95,9 +97,11 @@ def assert_only_unset_fields_vary(original, draws, unsent=""):
 def test_fuzz_varies_every_unset_field_of_its_layers_and_nothing_else(form, body):
     template = form.stack(body)
     draws = [drawn for _ in range(DRAWS) for drawn in template]
+    for drawn in draws[:REBUILT_DRAWS]:
+        assert bytes(rebuilt(drawn)) == bytes(drawn)
+
     bodies_by_version = defaultdict(list)
     for drawn in draws:
-        assert bytes(rebuilt(drawn)) == bytes(drawn)
         bodies_by_version[drawn.version].append(drawn.payload)
 
     assert bodies_by_version.keys() & {0, 1} == form.versions
