@@ -76,8 +76,8 @@ class TestWithRealNodes:
         """What node-1 sends is dropped after it has been captured, but it still receives node-0's messages."""
         capture = tmp_path / "cut.pcap"
         nodes = on_loopback(NEWEST, NEWEST, interval=100)
-        scenario = Scenario([nodes], steps=cut_off("node-1", since=1, to=2), changes=0)
-        cut_at, mended_at = (action["t"] for action in record_with_truth(scenario, capture, seconds=3).actions)
+        scenario = Scenario([nodes], steps=cut_off("node-1", since=1, to=3), changes=0)
+        cut_at, mended_at = (action["t"] for action in record_with_truth(scenario, capture, seconds=4).actions)
 
         during_cut = [message for message in read_messages(capture) if cut_at + 0.05 < time_of(message) < mended_at]
         answers_by_sender = Counter(message.source for message in during_cut if message.message.type != "Syn")
