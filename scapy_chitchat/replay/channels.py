@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import socket
 import time
+from collections import deque
 from collections.abc import Callable
 from functools import lru_cache
 
@@ -25,7 +26,7 @@ from scapy_chitchat.node.cluster_guard import ClusterGuard, answering_address
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.node_status import cluster_id_in
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
-from scapy_chitchat.replay.tally import Tally
+from scapy_chitchat.replay.tally import Tally, kind_of
 from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS
 
@@ -91,6 +92,7 @@ class ToNode:
         self._on_answer = on_answer
         self._on_first_refusal: Callable[[], None] = lambda: None
         self._sent = 0
+        self._pending: deque[tuple[int, int]] = deque()  # the capture and frame of each unanswered request
         self._own_address = self.socket.getsockname()[:2]
 
     def is_echo(self, datagram: Datagram) -> bool:
@@ -111,6 +113,8 @@ class ToNode:
             except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
                 self._count_refusal()
         self._sent += 1
+        if message.kind in ("Syn", "SynAck") and len(self._pending) < MAX_REMEMBERED:
+            self._pending.append((message.datagram.capture, message.datagram.frame))
         if message.kind == "Syn" and not self.tally.first_syn_ack:
             self.tally.answered_syn = message.data
         if self._sent % _READ_ANSWERS_EVERY == 0:
@@ -202,6 +206,8 @@ class ToNode:
 
     def _count_answer(self, data: bytes, sender: Address) -> None:
         self.tally.count_answer(data)
+        if self._pending and kind_of(data) in ("SynAck", "Ack", "BadCluster"):
+            self.tally._last_answered = self._pending.popleft()  # answers have no IDs, but a node sends them in order
         if self._on_answer:
             self._on_answer(self._as_captured(data, sender))
 
@@ -279,7 +285,7 @@ ECHO_SLACK = 1000
 """Timestamps are rounded, so a packet can appear to be captured this many nanoseconds before it was sent."""
 
 MAX_REMEMBERED = 100_000
-"""How many sent datagrams are remembered, to recognize them in a live capture."""
+"""How many sent datagrams are remembered, to recognize them in a live capture or match them with their answers."""
 
 
 class ToInterface:

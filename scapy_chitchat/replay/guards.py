@@ -60,6 +60,11 @@ class ReplayGuards:
         """The members that only appeared in messages that a guard skipped."""
         return self._stopped - self.passed
 
+    def forget_members(self) -> None:
+        """Reset ``passed`` and ``held_back``. They are only for reporting, and don't affect the checks."""
+        self.passed.clear()
+        self._stopped.clear()
+
     def with_clusters(self, datagrams: Iterator[Datagram]) -> Iterable[tuple[Datagram, str | None]]:
         """Yield each datagram with the cluster_id that ``check`` needs for it."""
         stated = self._rewriter.rewriting.cluster_id

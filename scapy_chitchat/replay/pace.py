@@ -25,6 +25,13 @@ class Pace:
     """Longer pauses in the capture are shortened to this many seconds."""
 
 
+class BitRate(Pace):
+    """A pace whose ``rate`` is in bits per second, instead of messages per second."""
+
+
+_HEADER_BYTES = 14 + 20 + 8  # Ethernet, IPv4 and UDP, which tcpreplay also counts toward a bit rate
+
+
 def check_timing(
     pace: Pace, loop: int, seconds: float | None, *, no_window: bool = False, as_options: bool = False
 ) -> None:
@@ -63,7 +70,7 @@ class Timetable:
 
     def __init__(self, pace: Pace) -> None:
         self.pace = pace
-        self._count = 0
+        self._count = 0  # messages, or bits for a BitRate
         self._due = 0.0
         self._latest_time: int | None = None
 
@@ -71,8 +78,8 @@ class Timetable:
         """Start on another capture, whose first message is due immediately."""
         self._latest_time = None
 
-    def due(self, captured_at: int) -> float:
-        """Schedule the next message, and return when to send it, in seconds after the start of the replay.
+    def due(self, captured_at: int, size: int) -> float:
+        """Schedule the next message, of ``size`` bytes, and return when to send it, in seconds into the replay.
 
         ``captured_at`` is in nanoseconds since 1970. A message that is out of order is due with the one before it.
         If the capture's clock was set back, pauses are calculated from the new time.
@@ -80,8 +87,9 @@ class Timetable:
         if self.pace.asap:
             return 0.0
         if self.pace.rate:
-            self._count += 1
-            return (self._count - 1) / self.pace.rate
+            due = self._count / self.pace.rate
+            self._count += 8 * (_HEADER_BYTES + size) if isinstance(self.pace, BitRate) else 1
+            return due
         if self._latest_time is None or captured_at < self._latest_time - MAX_REORDERING:
             self._latest_time = captured_at
         elif captured_at > self._latest_time:

@@ -14,6 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
+from itertools import islice
 from math import inf
 from typing import Protocol
 
@@ -79,6 +80,7 @@ def play(
         started = time.perf_counter()  # reading ahead doesn't count as sending time
         source = iter(messages)
         in_time = source if seconds == inf else _within(seconds, messages, source)
+        in_time = islice(in_time, messages._plan.max_messages)  # before the lookahead: --verify expects all it reads
         # A file only records the due times. A subclass might do something else when it is asked to wait.
         never_waits = messages.pace.asap or type(channel) is ToFile
         due = in_time if never_waits else _when_due(messages, in_time, channel, pauses, seconds)

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from scapy_chitchat.capture.address_filter import names_a_node
+from scapy_chitchat.capture.files.sources import name_of
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import GUARD_REASONS, NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
@@ -96,7 +97,8 @@ def verification_line(messages: MessageStream, members: int, keys: int, *, is_co
 
 def general_warnings(messages: MessageStream) -> Iterator[str]:
     """Yield the warnings that apply to any replay, whatever its destination is."""
-    if messages.tally.sent and messages.unused:
+    is_at_limit = messages.tally.sent.total() == messages._plan.max_messages  # the rest of the input wasn't searched
+    if messages.tally.sent and messages.unused and not is_at_limit:
         unused = ", ".join(map(printable, sorted(messages.unused)))
         warning = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
         if node_ids := messages.rewriter.node_ids_instead():
@@ -196,7 +198,7 @@ def failures_of(messages: MessageStream, node: NodeStatus | None) -> Iterator[st
     elif node:
         failure = _health_failure(tally, node) or _delivery_failure(tally, node, has_rate=bool(messages.pace.rate))
         if failure:
-            yield failure
+            yield failure + (_last_answer_hint(messages) if node.health == "stopped" else "")
     if tally.sent and has_held_back_every_member(messages):
         members = counted(len(messages.guards.held_back), "member")
         yield f"no member was sent, because the address check held back the messages about {members}"
@@ -226,6 +228,13 @@ def _health_failure(tally: Tally, node: NodeStatus) -> str | None:
     else:
         return None
     return f"the node at {node.address} {problem}: check its log"
+
+
+def _last_answer_hint(messages: MessageStream) -> str:
+    capture, frame = messages.tally._last_answered
+    files = messages.captures.files
+    file = f" of {name_of(files[capture])}" if len(files) > 1 else ""
+    return f"; unless messages were dropped, the last one it answered was frame {frame}{file}" if frame else ""
 
 
 def _delivery_failure(tally: Tally, node: NodeStatus, *, has_rate: bool) -> str | None:

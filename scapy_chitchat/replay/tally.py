@@ -60,6 +60,8 @@ class Tally:
 
     _dropped_by_routers = 0
     """How many messages are known to have been too large for the path to the node."""
+    _last_answered = (0, 0)
+    """The capture index and frame number of the last message that the node answered. Frame 0 means none."""
 
     @property
     def wanted(self) -> int:

@@ -54,6 +54,13 @@ def test_invalid_options_exit_2_with_one_line(short_capture, udp_receiver, optio
     assert expected_error in line
 
 
+def test_repeated_to_warns_that_only_the_last_node_is_used(tmp_path):
+    with mock_node("c") as (first, received_by_first), mock_node("c") as (last, _):
+        result = run("replay", "--to", first, "--to", last, write_syns_at(tmp_path / "in.pcapng", 0))
+    assert (result.returncode, received_by_first) == (0, [])
+    assert f"only the last --to ({last}) is used" in result.stderr
+
+
 def test_replay_to_remote_address_without_allow_remote_exits_2(short_capture, monkeypatch):
     monkeypatch.setattr("scapy_chitchat.replay.channels.connected_to", lambda _: pytest.fail("a socket was opened"))
     result = run("replay", "--to", "192.0.2.1:7280", short_capture)

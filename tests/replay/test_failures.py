@@ -11,6 +11,7 @@ import pytest
 
 from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.capture import CaptureSet
+from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Choice, Messages, Pace, Rewriting, Tally, ToFile, ToNode, node_status, summary
 from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
@@ -18,7 +19,7 @@ from scapy_chitchat.replay.runs import Replay
 from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import error_of
-from tests.support.replaying import member_syn, write_messages
+from tests.support.replaying import member_syn, mock_node, write_messages, write_syns_at
 
 # --- nothing was sent ---
 
@@ -159,6 +160,31 @@ def test_failures_of_is_empty_without_evidence_against_the_node(failures, tally,
 def test_failures_of_reports_only_the_most_serious_problem(failures, tally, guard, reason):
     (failure,) = failures(tally, guard)
     assert reason in failure
+
+
+@pytest.fixture
+def stop_failure(monkeypatch):
+    """A function that replays captures to a node that goes silent after some datagrams, and returns the failure."""
+    monkeypatch.setattr(ClusterGuard, "allows", lambda *_: True)  # so that the node only gets the replayed messages
+    monkeypatch.setattr(ClusterGuard, "has_stopped", lambda _: True)
+
+    def stop_failure(*captures, after):
+        with mock_node("c", max_answers=after) as (address, _):
+            (failure,) = replay_captures(captures, address, asap=True, verify=False).failures
+        return failure
+
+    return stop_failure
+
+
+def test_stopped_node_is_reported_with_the_last_frame_that_it_answered(tmp_path, stop_failure):
+    invalid_syn = encode(member_syn())[:-1]
+    messages = [member_syn("other"), Ack(), invalid_syn, member_syn(), Ack(), member_syn(), member_syn()]
+    assert stop_failure(write_messages(tmp_path, messages), after=5).endswith("answered was frame 4")
+
+
+def test_last_answered_frame_comes_with_its_file_if_there_are_several(tmp_path, stop_failure):
+    first, second = write_syns_at(tmp_path / "a.pcapng", 0, 1), write_syns_at(tmp_path / "b.pcapng", 2, 3)
+    assert stop_failure(first, second, after=3).endswith(f"frame 1 of {second}")
 
 
 def test_missing_answers_are_not_a_failure_unless_replaying_to_a_node():

@@ -8,7 +8,7 @@ import gc
 import socket
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from math import inf
@@ -41,12 +41,12 @@ from scapy_chitchat.cli.options.shared import (
     Seconds,
     Sender,
     Speed,
-    To,
     Types,
     Write,
     saves_file,
     target_address,
 )
+from scapy_chitchat.cli.options.tcpreplay import TcpreplayOptions
 from scapy_chitchat.cli.printing.message_formats import JsonPrinter, LinePrinter
 from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes, stopping_without_reader
@@ -69,7 +69,10 @@ class DestinationOptions:
     """The options that say where the messages go."""
 
     PANEL: ClassVar[str] = "Destination"
-    to: To = ""
+    targets: Annotated[
+        Sequence[str],
+        Option("--to HOST:PORT", "The node's gossip address. The port defaults to 7280.", show_default=False),
+    ] = ()
     write: Write = ""
     as_captured: Annotated[
         bool, Option("--as-captured", "Inject whole packets, with their captured addresses, into the -i interface.")
@@ -87,6 +90,13 @@ class DestinationOptions:
             raise WrongUsage("--as-captured cannot be used with --to or -w")
         if self.as_captured != bool(self.interface):
             raise WrongUsage("--as-captured and -i IFACE must be used together")
+        if self.to and len(set(self.targets)) > 1:
+            complain(f"only the last --to ({one_line(self.to)}) is used: to reach several nodes, run replay for each")
+
+    @property
+    def to(self) -> str:
+        """Return the last ``--to``, or "" if there is none. Scripts may rely on it overriding earlier ones."""
+        return self.targets[-1] if self.targets else ""
 
 
 @dataclass(frozen=True)
@@ -100,7 +110,7 @@ class FilterOptions(Period):
 
 
 @dataclass(frozen=True)
-class TimingOptions:
+class TimingOptions(TcpreplayOptions):
     """The options that say when each message is sent."""
 
     PANEL: ClassVar[str] = "Timing"
@@ -125,8 +135,8 @@ class TimingOptions:
     loop: Annotated[
         int,
         Option(
-            "--loop N",
-            "Send everything N times. Use 0 to repeat until --seconds or Ctrl-C.",
+            "-l, --loop N",
+            "Send everything N times. Use 0 to repeat until --seconds, --limit or Ctrl-C.",
             min=0,
             max=MAX_OPTION_VALUE,
         ),
@@ -140,7 +150,7 @@ class TimingOptions:
     @property
     def pace(self) -> Pace:
         """Return the pace at which messages are sent."""
-        return Pace(speed=self.speed, rate=self.rate, asap=self.asap, max_gap=self.max_gap)
+        return self.override(Pace(speed=self.speed, rate=self.rate, asap=self.asap, max_gap=self.max_gap))
 
 
 @dataclass(frozen=True)
@@ -227,7 +237,7 @@ def replay(
     reading: FileOptions,
 ) -> int:
     """Send the messages of the files and print what happened. Return the exit code."""
-    if target.write and not timing.loop:
+    if target.write and not (timing.loop or timing.limit):
         raise WrongUsage("-w with --loop 0 would never end: specify a number of loops")
     address = target_address(target.to, target.allow_remote) if target.to else None
     rewriting = changes.rewriting(address)
@@ -240,6 +250,7 @@ def replay(
         rewriting=rewriting,
         pace=timing.pace,
         passes=timing.loop,
+        max_messages=timing.limit,
         skip_refused=filters.skip_refused,
         allow_remote=target.allow_remote,
         on_remote_value=lambda op: _warn(remote_value_warning(op)),
@@ -253,16 +264,15 @@ def replay(
     if target.write:
         run = replay_to_file(plan, target.write, address)
     elif address:
-        run = NodeReplay(
-            plan, address, verify=target.verify, window=not timing.no_window, on_answer=answers.printer(), warn=_warn
-        )
+        window = not (timing.no_window or timing.topspeed)
+        run = NodeReplay(plan, address, verify=target.verify, window=window, on_answer=answers.printer(), warn=_warn)
     else:
         run = _to_interface(plan, target)
 
     def output_closed() -> None:
         if writes_to_standard_output:
             sys.exit(BAD_INPUT if sources.failed else 0)
-        if not (timing.loop or timing.seconds):  # nothing else would stop this replay
+        if not (timing.loop or timing.seconds or timing.limit):  # nothing else would stop this replay
             raise KeyboardInterrupt
 
     with on_closed_output(output_closed):
@@ -271,7 +281,7 @@ def replay(
     sys.stdout.flush()
     out = sys.stderr if answers.json else sys.stdout  # keep the summary out of the JSON
     to_file, to_node = bool(target.write), isinstance(run, NodeReplay)
-    for line in summary_lines(run.messages.tally, to_file=to_file, to_node=to_node, is_timed=not timing.asap):
+    for line in summary_lines(run.messages.tally, to_file=to_file, to_node=to_node, is_timed=not plan.pace.asap):
         print(line, file=out, flush=True)
     if not is_finished:
         complain("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
@@ -288,11 +298,12 @@ def _play(run: Replay, timing: TimingOptions) -> bool:
     """Send the messages while showing a status line. Return False if interrupted by Ctrl-C."""
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
-    run.messages.captures.show_progress = lambda _: status.update()
+    show_progress: Callable[[], None] = (lambda: None) if timing.quiet else status.update
+    run.messages.captures.show_progress = lambda _: show_progress()
     gc.freeze()  # a full garbage collection would take longer than many of the gaps between messages
     try:
         with _stopping_if_endless(run.messages.captures, timing):
-            run.play(timing.seconds or inf, status.update, _report_pause)
+            run.play(timing.seconds or inf, show_progress, _report_pause)
     except KeyboardInterrupt:
         return False
     finally:
@@ -304,7 +315,7 @@ def _stopping_if_endless(captures: CaptureSet, timing: TimingOptions) -> Abstrac
     """Return a context in which a replay that might never end is interrupted if nobody reads its output."""
     if timing.seconds:
         return nullcontext()
-    if not timing.loop:
+    if not (timing.loop or timing.limit):
         return stopping_without_reader()
     return stopping_live_pipes(captures)
 
