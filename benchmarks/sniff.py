@@ -8,6 +8,8 @@
 We send small, real messages between our own sockets on loopback. ``sniff`` gets a core to itself if there is more than
 one, and the exit code is 1 if it misses a message. Its CPU time includes any subprocess, such as dumpcap.
 
+To measure a filter expression instead of --port, pass --options="udp port {port}".
+
 With --hostile, we mix in decompression bombs, which expand from 65 KB to 140 MB. ``sniff`` must still show all the
 ordinary messages.
 
@@ -166,7 +168,10 @@ def run(traffic: Traffic, rate: int, seconds: float, sniff_options: list[str], f
     """Send the traffic while both ``sniff`` and tcpdump capture it. Their output files go in ``folder``."""
     cores, port = sorted(os.sched_getaffinity(0)), str(traffic.port)
     sniff_output = folder / "sniff.out"
-    sniff = CaptureProcess([*SNIFF_COMMAND, "-i", "lo", "--port", port, *sniff_options], cores[-1], sniff_output)
+    if "{port}" not in sniff_options:
+        sniff_options = ["--port", "{port}", *sniff_options]
+    arguments = [word.replace("{port}", port) for word in sniff_options]
+    sniff = CaptureProcess([*SNIFF_COMMAND, "-i", "lo", *arguments], cores[-1], sniff_output)
     tcpdump = tcpdump_stats = None
     if shutil.which("tcpdump"):
         command = ["tcpdump", "-i", "lo", "-n", "-w", str(folder / "tcpdump.pcap"), "udp", "port", port]

@@ -12,6 +12,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.address_filter import End
 from scapy_chitchat.capture.address_owners import AddressOwners, Names, Owner
 from scapy_chitchat.capture.owner_clues import clues_in
+from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
 from scapy_chitchat.records.sections import delta_of, digest_of
@@ -32,6 +33,7 @@ class Criteria:
     key: Sequence[str] = ()
     statuses: Sequence[str] = ()
     findings: bool = False
+    expression: Expression | None = None
 
     @property
     def selects_key_values(self) -> bool:
@@ -119,6 +121,12 @@ def _is_to_receiver(selection: Selection, captured: CapturedMessage) -> bool:
     return selection.receiver.is_at(datagram.destination, datagram.destination_port, selection.receiver_name)
 
 
+def _matches_expression(selection: Selection, captured: CapturedMessage) -> bool:
+    expression, datagram = selection.criteria.expression, captured.datagram
+    ports = datagram.source_port, datagram.destination_port
+    return expression is None or expression.matches(datagram.source, datagram.destination, *ports)
+
+
 def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
     criteria, values = selection.criteria, selection.values(captured)
     if matches(criteria.node, values.get("node_id")):  # a type of message may be about one node
@@ -157,6 +165,7 @@ PERIOD = Filter(
 
 FILTERS = (
     PERIOD,  # must be first, to see every message: +10 counts from the first one
+    Filter(("expression",), _matches_expression, "addresses", lambda _, seen: [seen.source, seen.destination]),
     Filter(
         ("cluster",),
         lambda selection, _: selection.cluster_id in selection.criteria.cluster,

@@ -19,6 +19,12 @@ tenth of its time collecting, although it keeps most of its objects."""
 _COMPLETION_VARIABLES = ("COMP_WORDS", "_TYPER_COMPLETE_ARGS")
 """The environment variables in which bash and other shells pass the command line that they want completed."""
 
+_INSTEAD_OF_OPTION = {
+    ("sniff", "-r"): f"use '{PROGRAM} read -r FILE' to read a capture",
+    ("sniff", "-G"): "rotate files by size with -C, or stop after a while with --seconds",
+    ("probe", "--to"): f"give the address by itself, as in '{PROGRAM} probe 127.0.0.1:7280'",
+}
+
 
 def run(arguments: list[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
@@ -42,13 +48,21 @@ def run(arguments: list[str]) -> int:
 
 def _report_usage_error(error: Any) -> None:
     """Print a usage error as a single line, instead of typer's box."""
-    text = _missing_key(error) or error.format_message().removeprefix("Invalid value: ")
+    text = _missing_key(error) or _misplaced_option(error) or error.format_message().removeprefix("Invalid value: ")
     if not text:  # typer has printed the help instead
         return
     context = getattr(error, "ctx", None)
     command = context.command_path if context else PROGRAM
     see = " See" if text.endswith("?") else "; see"
     complain(f"{text.rstrip('.')}{see} {command} --help")
+
+
+def _misplaced_option(error: Any) -> str:
+    """Return the message for an option that people know from elsewhere, or "" for any other usage error."""
+    if type(error).__name__ != "NoSuchOption" or not error.ctx:
+        return ""
+    advice = _INSTEAD_OF_OPTION.get((error.ctx.info_name, error.option_name))
+    return f"{error.ctx.info_name} has no {error.option_name} option: {advice}" if advice else ""
 
 
 def _missing_key(error: Any) -> str:

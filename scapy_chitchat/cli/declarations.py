@@ -47,6 +47,8 @@ class Option:
     """Checks the converted value, and returns what the command receives. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
+    is_counted: bool = False
+    """True for a flag whose value is how often it was given."""
     former: str = ""
     """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
@@ -214,6 +216,8 @@ def options_of(group: type, parameter: str = "") -> list[Parameter]:
     hints = get_type_hints(group, include_extras=True)
     options = []
     for field in fields(group):
+        if field.metadata.get("set_by_command"):
+            continue
         default = field.default_factory() if field.default_factory is not MISSING else field.default
         # An inherited option stays under the heading of the class that declared it.
         declaring_class = next(base for base in group.__mro__ if field.name in inspect.get_annotations(base))

@@ -98,7 +98,7 @@ class _TidyHelp:
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
             skip_conversion(parameter)
-            if getattr(parameter, "is_flag", False):
+            if getattr(parameter, "is_flag", False) or getattr(parameter, "count", False):
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda ctx: None
@@ -212,7 +212,7 @@ def _help(summary: str, more: str, examples: tuple[str, ...]) -> str:
     return "\n\n".join([*paragraphs, heading, "\n".join(example_lines)])
 
 
-LAST_PANELS = ("Reading", "Node settings", "As in tcpdump")
+LAST_PANELS = ("Reading", "Node settings", "As in tcpdump", "As in tcpreplay")
 """The headings at the end of the help, with options that few people need."""
 
 
@@ -267,7 +267,7 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
     if isinstance(declared, Argument):
         typer_info = typer.Argument(metavar=declared.metavar, help=declared.help)
     else:
-        is_flag = parameter.kind is bool
+        is_flag = parameter.kind is bool or declared.is_counted
         has_real_default = parameter.default not in (0, "", None)  # these just mean "not given"
         typer_info = typer.Option(
             *declared.names,
@@ -279,6 +279,7 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and has_real_default,
             hidden=hidden,
+            count=declared.is_counted,
         )
     # Typer knows that a list is a repeatable option, but it doesn't support Sequence.
     kind = list[str] if parameter.kind == Sequence[str] else parameter.kind

@@ -152,7 +152,7 @@ def _row(param: Any) -> Row:
         usage = (param.metavar or param.name.upper()).rstrip(".") + ("" if param.nargs == 1 else "...")
     else:
         usage = ", ".join([*param.opts, *param.secondary_opts])
-        usage += "" if param.is_flag else f" {param.metavar or 'VALUE'}"
+        usage += "" if param.is_flag or param.count else f" {param.metavar or 'VALUE'}"
     return code(usage), _default(param), param.help or ""
 
 

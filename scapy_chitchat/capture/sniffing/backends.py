@@ -13,6 +13,7 @@ from scapy_chitchat.capture.files.sources import CaptureError
 from scapy_chitchat.capture.sniffing import privileges
 from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import PROGRAMS, CapturingProgram, commands
 from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
+from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.util.programs import find_program
 
 WAYS = ("auto", "socket", *PROGRAMS)
@@ -35,6 +36,7 @@ class LiveSettings:
     file_size: int = 0
     """Bytes after which the next file begins; 0 for one file."""
     file_count: int = 0
+    expression: Expression | None = None
 
 
 def _has_sockets(way: str) -> bool:

@@ -24,7 +24,7 @@ from scapy_chitchat.net.packets import PROTOCOL_UDP
 _LOAD_WORD, _LOAD_HALF, _LOAD_BYTE = 0x20, 0x28, 0x30
 _LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x40, 0x48
 _AND, _SHIFT_LEFT, _TO_X = 0x54, 0x64, 0x07
-_IF_EQUAL, _IF_SET, _RETURN = 0x15, 0x45, 0x06
+_IF_EQUAL, _IF_ABOVE, _IF_AT_LEAST, _IF_SET, _RETURN = 0x15, 0x25, 0x35, 0x45, 0x06
 
 # Loading from these offsets gives the kernel's metadata instead of the packet's bytes (SKF_AD_* in linux/filter.h).
 _PROTOCOL = 0xFFFFF000
@@ -37,8 +37,8 @@ _OUTGOING = 4
 _VLANS = (0x8100, 0x88A8)
 _IPV4, _IPV6 = 0x0800, 0x86DD
 _OTHER_EXTENSIONS = (0, 43, AUTHENTICATION, 60)
-_MAX_PORTS = 50
-"""With more ports than this, the kernel passes all UDP, because the program's jumps would get too long."""
+_MAX_COMPARISONS = 50
+"""If the ports need more than this, the kernel passes all UDP, because the program's jumps would get too long."""
 
 
 class _FilterProgram:
@@ -61,6 +61,14 @@ class _FilterProgram:
         for value in values:
             self.add(_IF_EQUAL, value, then)
 
+    def compare_range(self, first: int, last: int, then: str) -> None:
+        """Jump to the label ``then`` if the value that was loaded last is between these two, inclusive."""
+        after = f"after {len(self.code)}"
+        if first != last:
+            self.add(_IF_ABOVE, last, after)
+        self.add(_IF_EQUAL if first == last else _IF_AT_LEAST, first, then)
+        self.label(after)
+
     def program(self) -> bytes:
         """Return the filter program in the binary form that the kernel reads."""
         out = b""
@@ -76,8 +84,6 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     It also accepts fragments of UDP, and packets with a VLAN tag that the kernel has not removed. ``tunnels``: accept
     all tunnels, too. ``interfaces``: if any, accept only packets of the interfaces with these indexes.
     """
-    if len(ports) > _MAX_PORTS:
-        ports = ()
     accepted_ethertypes = set(_VLANS)
     if tunnels:
         accepted_ethertypes |= set(ETHERTYPES) - {_IPV4, _IPV6}
@@ -133,10 +139,11 @@ def _compare_datagram(
     ``tunnels``: accept tunnels over UDP, too.
     """
     load_half, load_word = loads
-    if ports:
+    if ranges := _port_ranges(ports, tunnels):
         for port_at in (udp_at, udp_at + 2):
             code.add(load_half, port_at)
-            code.compare(_accepted_ports(ports, tunnels), f"take {name}")
+            for first, last in ranges:
+                code.compare_range(first, last, f"take {name}")
         if tunnels:
             code.add(load_word, udp_at + 8)
             code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
@@ -148,19 +155,21 @@ def _compare_datagram(
     code.add(_RETURN, LARGEST_FRAME)
 
 
-def _accepted_ports(ports: Collection[int], tunnels: bool) -> list[int]:
+def _port_ranges(ports: Collection[int], tunnels: bool) -> list[tuple[int, int]]:
+    """Return the first and last port of each range to accept, or an empty list to accept all UDP."""
     accepted = set(ports)
-    if tunnels:
-        accepted.update(PORTS)
-    return sorted(accepted)
+    firsts = sorted(port for port in accepted if port - 1 not in accepted)
+    lasts = sorted(port for port in accepted if port + 1 not in accepted)
+    if not 0 < len({*firsts, *lasts}) <= _MAX_COMPARISONS:
+        return []
+    tunnel_ports = PORTS if tunnels else ()
+    return [*zip(firsts, lasts, strict=True), *((port, port) for port in tunnel_ports)]
 
 
 def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str:
     """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
-    if 0 < len(ports) <= _MAX_PORTS:
-        terms = [f"udp port {port}" for port in _accepted_ports(ports, tunnels)]
-    else:
-        terms = ["udp"]
+    ranges = _port_ranges(ports, tunnels)
+    terms = [f"udp port {low}" if low == high else f"udp portrange {low}-{high}" for low, high in ranges] or ["udp"]
     terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {FRAGMENT_BITS} != 0)")
     terms += [f"ip6[6] = {header}" for header in (FRAGMENT_HEADER, *_OTHER_EXTENSIONS)]
     # We can't use the "vlan" keyword, because it is an error on links without VLANs, such as loopback.

@@ -41,6 +41,7 @@ from scapy_chitchat.capture.sniffing.backends import LiveSettings, interface_nam
 from scapy_chitchat.capture.sniffing.deadline import CaptureDeadline
 from scapy_chitchat.capture.sniffing.decompression_budget import without_oversized
 from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import CapturingProgram
+from scapy_chitchat.capture.sniffing.expression_filter import ExpressionFilter
 from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
 from scapy_chitchat.capture.sniffing.recording import Recording
 from scapy_chitchat.capture.sniffing.timers import ChoreTimer, LossReports
@@ -103,8 +104,11 @@ class LiveSource(AbstractContextManager["LiveSource"]):
         can_watch_links = ANY not in self.names and hasattr(socket, "AF_PACKET")
         self._links = LinkWatch(self.names if can_watch_links else [])
         self._filter = PortFilter(settings.ports, tunnels=settings.tunnels)
+        if settings.expression:
+            self._filter = ExpressionFilter(settings.expression, settings.ports, tunnels=settings.tunnels)
+        self._frames_kept = 0
         self._incoming: Iterator[Frame | SkippedFrame | None] = (
-            self._filter.select(self._backend) if settings.ports else iter(self._backend)
+            self._filter.select(self._backend) if settings.ports or settings.expression else iter(self._backend)
         )
         """The input of the main loop. If the caller abandons ``frames``, ``_save_backlog`` continues from here."""
 
@@ -155,7 +159,7 @@ class LiveSource(AbstractContextManager["LiveSource"]):
 
     def _main_loop(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
         """Save and yield every frame from before the deadline, however long that takes, and tick along the way."""
-        recording, deadline = self._recording, self._deadline
+        deadline = self._deadline
         frames_until_tick = _FRAMES_PER_TICK
         try:
             for item in self._incoming:
@@ -166,9 +170,7 @@ class LiveSource(AbstractContextManager["LiveSource"]):
                         if now_ns >= deadline.frame_time + self.delay:
                             break
                         continue  # dumpcap delivers each interface in batches, so earlier frames may still follow
-                    if recording:
-                        recording.frame(item)
-                    yield item
+                    yield self._keep(item)
                 else:
                     now_ns, has_caught_up = self._progress_without_frame(item)
                     if has_caught_up and deadline.is_late(now_ns):
@@ -185,6 +187,15 @@ class LiveSource(AbstractContextManager["LiveSource"]):
             if not self.is_interrupted:  # systemd signals dumpcap along with us, so its exit isn't a failure then
                 self.failure = str(error)
         self._incoming = iter(())  # the capture is complete or has failed, so there is no backlog to save
+
+    def _keep(self, frame: Frame) -> Frame:
+        """Save a frame, and return it with its number in the file. The backend also counts frames that we drop."""
+        if self._recording:
+            self._recording.frame(frame)
+        self._frames_kept += 1
+        if frame.number == self._frames_kept:
+            return frame
+        return Frame(self._frames_kept, *frame[1:])
 
     def _progress_without_frame(self, skipped: SkippedFrame | None) -> tuple[int, bool]:
         """Return the time in nanoseconds up to which all frames should have arrived, and whether we have read them all.
@@ -211,14 +222,11 @@ class LiveSource(AbstractContextManager["LiveSource"]):
         monotonic_now = time.monotonic()
         self._is_over = self._deadline.has_passed
         self._deadline.synchronize()
-        for frame in self._filter.overdue(now_ns):
-            if self._recording:
-                self._recording.frame(frame)
-            yield frame
+        yield from map(self._keep, self._filter.overdue(now_ns))
         self._reader.give_up_before(now_ns / 10**9 - FRAGMENTS_WAIT)
         self._check_links()
         if self._timer.take_counts_request():
-            self._say(self._counts())
+            self._say(self.counts())
         if self._loss_reports.is_due(monotonic_now) and not self._is_over:
             self._report_losses(monotonic_now)
         if self._recording:
@@ -238,6 +246,11 @@ class LiveSource(AbstractContextManager["LiveSource"]):
     def counters(self) -> Counters:
         """What was read and lost after the frames were yielded."""
         return self._reader.counters
+
+    def has_seen_tunnels(self) -> bool:
+        """Return True if there was any tunnel traffic, even if the filter expression didn't match it."""
+        reader = self._filter if isinstance(self._filter, ExpressionFilter) else self._reader
+        return reader.counters.tunnels > 0
 
     def dropped(self) -> int:
         """Return how many frames were dropped before they could be read."""
@@ -263,7 +276,8 @@ class LiveSource(AbstractContextManager["LiveSource"]):
         if self._recording:
             self._recording.note_dropped(self.dropped())
 
-    def _counts(self) -> str:
+    def counts(self) -> str:
+        """Return a line that says how much has been captured and dropped."""
         counters = self.counters
         messages = counted(counters.datagrams - counters.other, "message")
         return f"{counted(counters.frames, 'frame')} captured, {messages}, {counted(self.dropped(), 'frame')} dropped"
@@ -288,6 +302,8 @@ class LiveSource(AbstractContextManager["LiveSource"]):
 
     def listening(self) -> str:
         """Return the line that says that the capture has begun: ``listening on eth0, UDP port 7280``."""
+        if self.settings.expression:
+            return f"listening on {self.title}, with the filter {self.settings.expression.text!r}"
         ports = sorted(self.settings.ports)
         noun = "ports" if len(ports) > 1 else "port"
         which = f"UDP {noun} {', '.join(map(str, ports))}" if ports else "all UDP ports"

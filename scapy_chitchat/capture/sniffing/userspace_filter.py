@@ -114,11 +114,12 @@ class PortFilter:
         if not packet.key:
             return [frame] if is_wanted else []
         if packet.is_first:
-            return self._first_fragment(packet.key, frame, is_wanted=is_wanted)
+            earlier = self._settle(packet.key, frame, is_wanted=is_wanted)
+            return [*earlier, frame] if is_wanted else []
         return self._later_fragment(packet.key, frame)
 
-    def _first_fragment(self, key: bytes, frame: Frame, *, is_wanted: bool) -> Sequence[Frame]:
-        """Remember the verdict on a datagram, and apply it to the fragments that were waiting for it."""
+    def _settle(self, key: bytes, frame: Frame, *, is_wanted: bool) -> Sequence[Frame]:
+        """Remember the verdict on a first fragment, and return the fragments that were waiting for it."""
         self._verdicts.pop(key, None)  # so that it moves to the end
         self._verdicts[key] = is_wanted, frame.nanoseconds
         if len(self._verdicts) > MAX_KNOWN:
@@ -128,7 +129,7 @@ class PortFilter:
         earlier = [held.frame for held in self._held if held.key == key]
         if earlier:
             self._held = deque(held for held in self._held if held.key != key)
-        return [*earlier, frame] if is_wanted else []
+        return earlier
 
     def _later_fragment(self, key: bytes, frame: Frame) -> Sequence[Frame]:
         """Apply the verdict on this fragment's datagram, or hold the fragment if there isn't a recent one."""

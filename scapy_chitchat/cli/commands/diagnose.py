@@ -83,7 +83,7 @@ def diagnose(
     if live.list_interfaces:
         live.print_interfaces()
         return 0
-    live.check_arguments(files, takes_files=True, reads_pipe="diagnose")
+    live, files = live.with_files_or_filter(files)
     options.check_order()
     if live.interface and (options.since or options.until):
         raise WrongUsage("--since and --until only work with files; with -i, use --seconds")
@@ -186,6 +186,8 @@ def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOp
     words += words_of(probing, ["probe", "allow_remote"])
     words += words_of(live, ["any_port", "tunnels", "capture_with"])
     words += words_of(options, ["ports"])
+    if live.expression:
+        words.append(live.expression.text)
     return f"scapy-chitchat watch {shell.join(words)}"
 
 

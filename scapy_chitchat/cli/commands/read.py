@@ -8,13 +8,17 @@ from __future__ import annotations
 
 import sys
 from contextlib import ExitStack, closing, nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from scapy_chitchat.analysis.formatting.times import TimeRange
-from scapy_chitchat.cli.common import complain, counted, exit_code
+from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code
 from scapy_chitchat.cli.declarations import Command
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, refuse_filter_among
 from scapy_chitchat.cli.options.shared import Files, ReadOptions, saves_file
+from scapy_chitchat.net.filter_expression import Expression
+from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import only_printing
 
 if TYPE_CHECKING:
@@ -23,11 +27,19 @@ if TYPE_CHECKING:
     from scapy_chitchat.cli.reading.captures import Sources
 
 
-def read(files: Files, options: ReadOptions) -> int:
+def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
     """Print the messages that the options select. Return the exit code."""
     from scapy_chitchat.cli.printing.message_output import Output
     from scapy_chitchat.cli.reading.captures import Sources
 
+    options.check_flags()
+    if options.inputs:
+        options = replace(options, expression=_filter(files))
+        files = list(options.inputs)
+    elif not files:
+        raise WrongUsage("Missing argument 'FILE'")
+    else:
+        refuse_filter_among(files, "to use a filter, put -r before the capture")
     output = Output(options)
     sources = Sources(files, output.counters, as_given=options.as_given, silent=not options.prints_messages)
     period = TimeRange(options.since, options.until, sources.files)
@@ -52,6 +64,14 @@ def read(files: Files, options: ReadOptions) -> int:
     return code()
 
 
+def _filter(words: list[str]) -> Expression | None:
+    pipe = f"use tcpdump: tcpdump -r FILE -w - {shell.quote(' '.join(words))} | scapy-chitchat read -"
+    expression = parse_filter(words, if_unsupported=pipe, if_no_filter="to read several captures, put -r before each")
+    if expression:
+        explain_limits(expression)
+    return expression
+
+
 def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRange) -> None:
     """Print the messages that pass the filters, and write their frames to the file of ``-w``."""
     from scapy_chitchat.analysis.message_filters import Selection
@@ -64,15 +84,18 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
         if not saves_up_to_count:  # with -c, the file should get all the messages that were asked for
             opened.enter_context(stopping_live_pipes(sources))
         opened.enter_context(sources.progress())
+        # Workers have neither the frames for -e nor the earlier messages for -ttt and -ttttt.
+        needs_one_process = options.count or options.link_layer or options.time_style in (3, 5)
         # workers print in batches, which would delay messages that arrive through a pipe
-        if options.jobs > 1 and not options.count and not sources.has_pipes:
+        if options.jobs > 1 and not needs_one_process and not sources.has_pipes:
             from scapy_chitchat.cli.printing.parallel import show_with_workers
 
             shown = show_with_workers(sources, output, options, period)
         else:
             flush = partial(_flush, writer) if writer else None
             captured = sources.frames(before_waiting=flush)
-            messages = options.reading_settings().messages(captured, output.counters, keep_frames=bool(options.write))
+            keep_frames = bool(options.write) or options.link_layer
+            messages = options.reading_settings().messages(captured, output.counters, keep_frames=keep_frames)
             shown = output.show(messages, Selection(options.criteria(), period=period))
         opened.enter_context(closing(shown))
         number = 0
@@ -111,6 +134,7 @@ new capture.
         "scapy-chitchat read capture.pcap",
         "scapy-chitchat read -v --type SynAck,Ack --node indexer-0 capture.pcap",
         "scapy-chitchat read --json capture.pcapng | jq .delta",
+        "scapy-chitchat read -X -r capture.pcap udp port 7280 and host 10.0.0.1",
         "scapy-chitchat read --fields frame,time,type,digest.node_id capture.pcap",
         "scapy-chitchat read --since +10 --until +12.5 --from indexer-0 --to '10.0.0.*' -w part.pcapng capture.pcap",
         "scapy-chitchat read --rows --fields time,delta.key,delta.value --status Delete capture.pcap",

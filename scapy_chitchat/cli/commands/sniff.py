@@ -21,10 +21,7 @@ from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.reader_watch import watching_reader
 
-Expression = Annotated[
-    list[str],
-    Argument("EXPRESSION", "Not supported. If you give a tcpdump filter, sniff prints the options to use instead."),
-]
+Expression = Annotated[list[str], Argument("EXPRESSION", "A tcpdump filter on hosts, networks and ports.")]
 
 
 def sniff(
@@ -39,7 +36,8 @@ def sniff(
     if live.list_interfaces:
         live.print_interfaces()
         return 0
-    live.check_arguments(expression, takes_files=False)
+    options.check_flags(metrics=bool(metrics.metrics))
+    live = live.with_filter(expression, needs_all_traffic=bool(metrics.metrics))
     output = Output(options, quiet=bool(metrics.metrics))
     probe = probing.start(complain, is_possible=bool(metrics.metrics), needs="--metrics")
     poll = probe.poll if probe else None
@@ -71,10 +69,13 @@ def sniff(
             exporter.start()
         metrics_note = f", metrics at {exporter.url}" if exporter else ""
         complain(source.listening() + metrics_note)
+        if not live.interface:
+            complain("using -i any, which shows a message once for each interface it crosses, unless you add --dedup")
         filters = _filter_words(options)
         if live.write and filters:
             complain(f"-w saves every message, not just the ones that match {filters}")
-        messages = source.messages(source.frames(tick), options.reading_settings(), output.counters)
+        reading = options.reading_settings()
+        messages = source.messages(source.frames(tick), reading, output.counters, keep_frames=options.link_layer)
         shown = output.show(messages, Selection(options.criteria()), exporter.take if exporter else None)
         try:
             for number, _ in enumerate(shown, start=1):
@@ -90,6 +91,8 @@ def sniff(
         complain(nothing_seen(source))
     complain(*closing_lines(source))
     output.print_notes()
+    if source.is_interrupted and sys.stderr.isatty():
+        complain(source.counts())
     return BAD_INPUT if source.failure else 0
 
 
@@ -102,8 +105,8 @@ def _filter_words(options: MessageOptions) -> str:
 COMMAND = Command(
     sniff,
     more="""
-Captures on UDP ports 7280, 7282 and 10000 until you press Ctrl-C. Use --port to choose another port, or --any-port to
-search all of them. Add --tunnels to look inside tunnels, which takes more CPU time on a busy host.
+Captures on UDP ports 7280, 7282 and 10000 until you press Ctrl-C. A tcpdump filter replaces those ports, and keeps the
+fragments of large messages. Add --tunnels to look inside tunnels, which takes more CPU time on a busy host.
 
 With --metrics, sniff serves Prometheus metrics instead of printing messages. Message filters such as --key only affect
 what is printed: the metrics still count every message, and -w still saves every message.
@@ -117,8 +120,9 @@ Any losses are reported as the capture runs. Send SIGUSR1 to print the counts so
     bare=True,
     examples=(
         "sudo scapy-chitchat sniff -i eth0",
-        "sudo scapy-chitchat sniff -i eth0 --tunnels --from indexer-0",
+        "sudo scapy-chitchat sniff -i eth0 udp port 7281 and host 10.0.0.1",
         "sudo scapy-chitchat sniff -i lo --port 7281 -w gossip.pcapng --seconds 60",
+        "sudo scapy-chitchat sniff -i eth0 --tunnels --from indexer-0",
         "sudo scapy-chitchat sniff -i any --dedup --json --node indexer-0",
         "sudo scapy-chitchat sniff -i eth0 -i eth1 --stats -w gossip.pcapng -C 100 -W 24",
         "sudo scapy-chitchat sniff -i eth0 -w - | wireshark -k -i -",

@@ -51,7 +51,7 @@ def watch(
     if live.list_interfaces:
         live.print_interfaces()
         return 0
-    live.check_arguments(files, takes_files=True, reads_pipe="watch")
+    live, files = live.with_files_or_filter(files)
     require_extra("watch", "watch", "textual")
     from scapy_chitchat.watch.app import WatchApp
 

@@ -3,55 +3,42 @@
 
 from __future__ import annotations
 
-import re
-import socket
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, TypeVar
 
 from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.capture.sniffing.backends import WAYS, LiveSettings, interface_list
 from scapy_chitchat.capture.sniffing.live import LiveSource
-from scapy_chitchat.capture.sniffing.packet_socket import interface_names
+from scapy_chitchat.capture.sniffing.packet_socket import ANY
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, refuse_filter_among
 from scapy_chitchat.cli.options.preloading import preload
-from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write, check_choice
+from scapy_chitchat.cli.options.shared import TCPDUMP, Numeric, ReadingOptions, Seconds, Write, check_choice
+from scapy_chitchat.net.filter_expression import Expression, starts_like_filter
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.output_files import is_stream
 from scapy_chitchat.util.signals import set_deadline
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
-_TCPDUMP_PANEL = "As in tcpdump"
+_Options = TypeVar("_Options", bound="LiveOptions")
 _WHOLE_PACKET = 65535
 _MAX_FILES = 500
 """The limit for -W. Files that only root may write are kept open, and a process can often have only 1,024 open."""
-_EXPRESSION = re.compile(
-    r"[(! ]*(udp|tcp|icmp6?|ip6?|ether|vlan|port(range)?|host|net|src|dst|not|less|greater|len|inbound|outbound)"
-    r"([ (\[]|$)"
-)
-"""Matches the start of a tcpdump filter expression."""
-_ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp and \(port \d+( or (port )?\d+)*\)")
+_ONLY_PORTS = "only list ports, as in 'udp port 7280', because missing traffic makes a healthy cluster look broken"
 
 
-def _filter_advice(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
-    """Tell the user what to do instead of passing a tcpdump filter: use equivalent options, or pipe from tcpdump."""
-    if expression == "udp":
-        return "use --any-port instead of this filter expression"
-    if _ONLY_PORTS.fullmatch(expression):
-        ports = " ".join(f"--port {port}" for port in re.findall(r"\d+", expression))
-        return f"use {ports} instead of this filter expression; that also keeps the fragments of large messages"
-    problem = "no option is equivalent to this filter expression"
-    if "port" in expression:
-        problem += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
-    interface = shell.quote(interfaces[0] if len(interfaces) == 1 else "any")
-    quoted = shell.quote(expression)
+def _advice_for_unsupported(words: Sequence[str], interfaces: Sequence[str]) -> str:
+    interface = shell.quote(interfaces[0] if len(interfaces) == 1 else ANY)
+    quoted = shell.quote(" ".join(words))
+    caveat = " (its port filters lose large messages)" if "port" in quoted else ""
     if sys.platform == "win32":  # Windows has no tcpdump, and PowerShell corrupts binary data in pipes
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
-        return f"{problem}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
-    return f"{problem}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
+        return f"use dumpcap{caveat}: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
+    return f"use tcpdump{caveat}: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat read -"
 
 
 @dataclass(frozen=True)
@@ -116,16 +103,17 @@ class LiveOptions:
             autocompletion=list(WAYS).copy,
         ),
     ] = "auto"
-    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_TCPDUMP_PANEL)] = False
-    line_buffered: Annotated[
-        bool, Option("-l", "No effect: lines are always printed immediately.", panel=_TCPDUMP_PANEL)
-    ] = False
+    numeric: Numeric = False
+    line_buffered: Annotated[bool, Option("-l", "No effect: lines are always printed immediately.", panel=TCPDUMP)] = (
+        False
+    )
     packet_buffered: Annotated[
-        bool, Option("-U", "No effect: packets are always saved immediately.", panel=_TCPDUMP_PANEL)
+        bool, Option("-U", "No effect: packets are always saved immediately.", panel=TCPDUMP)
     ] = False
     snap_length: Annotated[
-        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=_TCPDUMP_PANEL)
+        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=TCPDUMP)
     ] = 0
+    expression: Expression | None = field(default=None, metadata={"set_by_command": True})
 
     def __post_init__(self) -> None:
         if 0 < self.snap_length < _WHOLE_PACKET:
@@ -142,26 +130,27 @@ class LiveOptions:
         with convert_errors(CaptureError, to=CommandFailed):
             print(interface_list(self.capture_with))
 
-    def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
-        """Check the positional arguments, ``words``, against ``-i``. Raises WrongUsage.
+    def with_filter(self: _Options, words: Sequence[str], *, needs_all_traffic: bool) -> _Options:
+        """Return these options with the filter in the positional arguments, ``words``. Raises WrongUsage."""
+        expression = parse_filter(
+            words,
+            if_unsupported=_ONLY_PORTS if needs_all_traffic else _advice_for_unsupported(words, self.interface),
+            if_no_filter="specify an interface with -i, or read files with 'scapy-chitchat read'",
+        )
+        if expression and needs_all_traffic and not expression.is_port_list:
+            raise WrongUsage(f"cannot use the filter {expression.text!r}: {_ONLY_PORTS}")
+        return replace(self, expression=expression)
 
-        A command that ``takes_files`` needs either files or interfaces, and any other needs interfaces. People often
-        pass a tcpdump filter out of habit. If no option can replace it, we suggest piping tcpdump into the
-        ``reads_pipe`` command.
-        """
-        text = " ".join(words)
-        if (self.interface or not takes_files) and _EXPRESSION.match(text):
-            raise WrongUsage(_filter_advice(text, self.interface, reads_pipe))
-        if not takes_files and words:
-            what = "leave this out" if self.interface else "specify an interface with -i"
-            raise WrongUsage(f"{text}: {what}, or read files with 'scapy-chitchat read'")
-        if not takes_files and not self.interface:
-            known = interface_names() if hasattr(socket, "AF_PACKET") else "-D lists them"
-            raise WrongUsage(f"specify an interface with -i: {known}")
-        if takes_files and bool(words) == bool(self.interface):
+    def with_files_or_filter(self: _Options, words: list[str]) -> tuple[_Options, list[str]]:
+        """Return the options and files for ``diagnose`` or ``watch``, whose arguments are a filter if -i is given."""
+        if self.interface and starts_like_filter(" ".join(words)):
+            return self.with_filter(words, needs_all_traffic=True), []
+        if bool(words) == bool(self.interface):
             raise WrongUsage("specify either capture files or an interface with -i")
+        refuse_filter_among(words, "a filter needs -i, so use --port to choose the ports in a capture file")
         if words and self.write:
             raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
+        return self, words
 
     def open(
         self, reading: ReadingOptions, say: Callable[[str], None] = complain, *, modules: Sequence[str] = ()
@@ -174,10 +163,15 @@ class LiveOptions:
         _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
             raise WrongUsage("choose one of --port and --any-port")
-        captured_ports = ports or UDP_PORTS
+        if not self.interface and sys.platform not in ("linux", "darwin"):  # other systems don't have "any"
+            raise WrongUsage("specify an interface with -i: -D lists them")
+        default_ports: Sequence[int] = () if self.any_port else UDP_PORTS
+        if self.expression:
+            default_ports = self.expression.ports
+            explain_limits(self.expression, say)
         settings = LiveSettings(
-            self.interface,
-            () if self.any_port else captured_ports,
+            self.interface or [ANY],
+            ports or default_ports,
             self.tunnels,
             not self.no_promiscuous_mode,
             self.capture_with,
@@ -186,6 +180,7 @@ class LiveOptions:
             self.write,
             round(self.file_size * 10**6),
             self.file_count,
+            self.expression,
         )
         preload(modules)
         set_deadline()

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.analysis.formatting.times import parse_moment
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, convert_errors
-from scapy_chitchat.cli.declarations import Argument, Option
+from scapy_chitchat.cli.declarations import Argument, Option, words_of
+from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.util.cpus import cores
 from scapy_chitchat.util.output_files import is_same, is_standard_output
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, UDP_PORTS, DeletionStatus, MessageType
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.capture.settings import ReadingSettings
     from scapy_chitchat.net.udp import Address
 
-OUTPUT, FILTERS = "Output", "Filters"
+OUTPUT, FILTERS, TCPDUMP = "Output", "Filters", "As in tcpdump"
 
 _MIB = 1024 * 1024
 _MAX_JOBS = 1024
@@ -144,10 +145,15 @@ def target_address(target: str, allow_remote: bool) -> Address:
 
 Files = Annotated[list[str], Argument("FILE", "Capture files or folders, or - for standard input.", role="captures")]
 _WRITE_HELP = "Save the packets to this pcapng file, or - for standard output."
+_TIME_HELP = (
+    "Hide the time. Or print it since 1970 (-tt), since the previous message (-ttt), with the date (-tttt), "
+    "or since the first message (-ttttt)."
+)
 Write = Annotated[str, Option("-w, --write FILE", _WRITE_HELP, callback=check_output, role="output")]
 Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MAX_OPTION_VALUE)]
 Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this many seconds.", min=0, max=MAX_OPTION_VALUE)]
 Json = Annotated[bool, Option("--json", "Print one JSON object per line.", panel=OUTPUT)]
+Numeric = Annotated[bool, Option("-n", "No effect: addresses are always printed as numbers.", panel=TCPDUMP)]
 AsGiven = Annotated[bool, Option("--as-given", "Read the files one after the other instead of merging them by time.")]
 Jobs = Annotated[
     int, Option("--jobs N", "Use N processes, or auto for one per CPU.", parser=job_count, show_default=False)
@@ -394,6 +400,29 @@ class PrintingOptions:
 class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     """The options of every command that prints messages."""
 
+    PANEL: ClassVar[str] = TCPDUMP
+    hex_and_ascii: Annotated[bool, Option("-X", "Also print each message in hex and ASCII.")] = False
+    hex: Annotated[bool, Option("-x", "Also print each message in hex.")] = False
+    ascii: Annotated[bool, Option("-A", "Also print each message in ASCII.")] = False
+    link_layer: Annotated[bool, Option("-e", "Also print MAC addresses and VLANs.")] = False
+    time_style: Annotated[int, Option("-t", _TIME_HELP, is_counted=True)] = 0
+
+    @property
+    def tcpdump_flags(self) -> list[str]:
+        """Return those of tcpdump's formatting flags that were given."""
+        flags = {"-X": self.hex_and_ascii, "-x": self.hex, "-A": self.ascii, "-e": self.link_layer}
+        return [flag for flag, is_given in (*flags.items(), ("-t", self.time_style)) if is_given]
+
+    def check_flags(self, *, metrics: bool = False) -> None:
+        """Raise WrongUsage if one of tcpdump's formatting flags would have no effect."""
+        if self.time_style > 5:
+            raise WrongUsage("give -t at most five times")
+        others = ["--metrics"] if metrics else []
+        if self.tcpdump_flags and not self.verbose:
+            others += words_of(self, ["json", "fields", "summary", "stats"])
+            if others:
+                raise WrongUsage(f"{self.tcpdump_flags[0]} has no effect with {others[0]}: leave one of them out")
+
     def criteria(self) -> Criteria:
         """Convert the filter options to the library's criteria. Note that ``sniff`` has no time filters."""
         from scapy_chitchat.analysis.message_filters import Criteria
@@ -409,3 +438,9 @@ class ReadOptions(FileOptions, MessageOptions, Period):
     count: Count = 0
     write: Write = ""
     jobs: Jobs = 1
+    inputs: Annotated[
+        Sequence[str],
+        Option("-r FILE", "Read this capture, and treat the arguments as a filter.", panel=TCPDUMP, role="captures"),
+    ] = ()
+    numeric: Numeric = False
+    expression: Expression | None = field(default=None, metadata={"set_by_command": True})

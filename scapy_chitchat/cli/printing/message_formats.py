@@ -61,6 +61,10 @@ def printer_for(options: MessageOptions) -> Printer:
         return JsonPrinter()
     if options.fields:
         return ColumnPrinter(options)
+    if options.tcpdump_flags:
+        from scapy_chitchat.cli.printing.tcpdump_format import TcpdumpPrinter
+
+        return TcpdumpPrinter(options)
     if options.prints_messages:
         return LinePrinter(options, may_hide=not options.verbose)
     return Printer()
@@ -220,7 +224,7 @@ class LinePrinter(Printer):
         if time > 0 and 0 < decimals < len(digits):
             date = _iso_second(digits[:-decimals])
         if not date:
-            when = _iso_time(captured)
+            when = iso_time(captured)
         elif "date" in self.hidden:
             time_of_day = date.partition("T")[2]
             milliseconds = digits[-decimals:][:3]
@@ -270,7 +274,7 @@ def _endpoints(source: str, source_port: int, destination: str, destination_port
     return f"{join_address(source, source_port)} > {join_address(destination, destination_port)}"
 
 
-def _iso_time(captured: CapturedMessage) -> str:
+def iso_time(captured: CapturedMessage) -> str:
     """Return the time of a message as ISO 8601 in UTC, with as many decimals as the capture has."""
     text = captured.time_text
     seconds, _, decimals = text.partition(".")

@@ -73,6 +73,8 @@ class NoMatchHint:
             return None
         option_names = [name for message_filter in self._filters for name in message_filter.fields]
         given = " ".join(words_of(self._options, option_names))
+        if expression := self._options.criteria().expression:
+            given = f"{given} {expression.text!r}".lstrip()
         hints = "; ".join(map(self._hint, self._filters))
         matches = "matches" if messages == 1 else "match"
         return f"0 of {counted(messages, 'message')} {matches} {printable(given)}: {hints}"

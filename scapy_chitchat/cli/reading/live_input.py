@@ -34,7 +34,7 @@ class LiveInput(MessageSource):
 def closing_lines(source: LiveSource) -> list[str]:
     """Return lines about why a live capture failed, what it lost, and whether ``--tunnels`` found nothing."""
     lines = [*filter(None, [source.failure]), *source.losses()]
-    if source.settings.tunnels and not source.counters.tunnels:
+    if source.settings.tunnels and not source.has_seen_tunnels():
         lines.append(
             f"no tunnel traffic on {source.place}: look for it on the interface that has the host's own address"
         )
@@ -47,6 +47,9 @@ def nothing_seen(source: LiveSource) -> str:
     mode_advice = ""
     if not source.settings.promiscuous and ANY not in source.names:
         mode_advice = "; on a bridge or a mirror port, leave out -p"
+    if source.settings.expression:
+        tunnel_advice = "" if source.settings.tunnels else "; add --tunnels to look inside tunnels"
+        return f"{line} match the filter{tunnel_advice}{mode_advice}"
     ports = ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
         return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}{mode_advice}"

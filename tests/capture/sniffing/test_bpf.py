@@ -86,10 +86,15 @@ class FilterTests:
         assert accepted(frames) == list(frames)
 
     @pytest.mark.parametrize(("count", "expected"), [(50, ["listed"]), (51, ["listed", "not listed"])])
-    def test_filter_accepts_all_udp_if_there_are_more_than_50_ports(self, accepted, count, expected):
+    def test_filter_accepts_all_udp_if_there_are_more_than_50_separate_ports(self, accepted, count, expected):
         """With tunnels, the program is at its longest, and its jumps must still fit in a byte."""
         frames = {"listed": IPV4 / udp_to(GOSSIP_PORT), "not listed": IPV4 / udp_to(OTHER_PORT)}
-        assert accepted(frames, ports=range(GOSSIP_PORT, GOSSIP_PORT + count), tunnels=True) == expected
+        assert accepted(frames, ports=range(GOSSIP_PORT, GOSSIP_PORT + 2 * count, 2), tunnels=True) == expected
+
+    @pytest.mark.parametrize("headers", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+    def test_filter_drops_the_ports_outside_a_long_range(self, accepted, headers):
+        frames = {port: headers / udp_to(port) for port in (6999, 7000, 7150, 7300, 7301, 8000)}
+        assert accepted(frames, ports=[*range(7000, 7301), 8000]) == [7000, 7150, 7300, 8000]
 
     def test_filter_with_tunnels_accepts_every_tunnel(self, accepted):
         frames = {tunnel.name: tunnel.frame for tunnel in ETHERNET_TUNNELS}

@@ -110,8 +110,7 @@ def test_decompression_bombs_do_not_crowd_out_other_messages(receiver):
     ("arguments", "error"),
     [
         (["-i", "lo", "--port", "1", "--any-port"], "--port and --any-port"),
-        (["--json"], "specify an interface with -i: "),
-        ([], "specify an interface with -i: "),
+        (["eth0"], "specify an interface with -i"),
     ],
 )
 def test_missing_interface_or_conflicting_options_exit_2_with_one_line(arguments, error):

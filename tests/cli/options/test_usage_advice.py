@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests that the alternative which a usage error suggests does what the user wanted.
-
-People who know tcpdump add a BPF expression after ``sniff -i lo``. We don't accept one, but say what to use instead.
-"""
+"""Tests that the alternative which a usage error suggests does what the user wanted."""
 
 import re
 import shlex
@@ -25,49 +22,48 @@ def usage_error(command_line):
     return result.stderr
 
 
-# --- BPF expressions ---
+# --- filter expressions ---
 
 
-@pytest.mark.parametrize(
-    ("expression", "options"),
-    [
-        ("udp", "--any-port"),
-        ("udp port 7281", "--port 7281"),
-        ("port 7281 or 7282", "--port 7281 --port 7282"),
-        ("udp and (port 7281 or port 7282)", "--port 7281 --port 7282"),
-    ],
-)
-def test_bpf_port_filter_suggests_the_equivalent_options(expression, options):
-    assert f"use {options} instead of" in usage_error(f"sniff -i lo {expression}")
-
-
-@pytest.mark.parametrize(
-    "expression",
-    [
-        "host ::1",
-        "not host ::1",
-        "udp and not port 7282",
-        "! port 7281",
-        "portrange 7281-7282",
-        "src port 7281",
-        "(dst port 7280)",
-        "port 7281 and port 7282",
-        "greater 300",
-        "udp[8] = 0x53",
-    ],
-)
+@pytest.mark.parametrize("expression", ["greater 300", "udp[8] = 0x53", "vlan and port 7280"])
 def test_unsupported_bpf_filter_suggests_a_tcpdump_pipe(expression):
     error = usage_error(f"sniff -i lo {expression}")
     assert ("dumpcap -i lo -f" if IS_WINDOWS else "tcpdump -i lo -U -w - ") in error
     assert re.findall("--port|--from|--to", error) == []
 
 
+@pytest.mark.parametrize("command", ["diagnose", "watch", "sniff --metrics 9117"])
+@pytest.mark.parametrize(
+    "expression", ["not dst host ::1", "dst port 7280", "port 7280 and port 7282", "ip and port 7280", "tcp", "less 99"]
+)
+def test_command_that_needs_all_traffic_only_suggests_a_list_of_ports(command, expression):
+    error = usage_error(f"{command} -i missing0 {expression}")
+    assert "only list ports" in error
+    assert "tcpdump" not in error
+
+
+@pytest.mark.parametrize(
+    ("command_line", "advice"),
+    [
+        ("sniff udp.port == 7281", "'udp port 7281'"),
+        ("sniff udp.dstport==7281", "'udp dst port 7281'"),
+        ("sniff -nr capture.pcap", "scapy-chitchat read -r"),
+        ("sniff -G 60", "-C"),
+        ("probe --to 127.0.0.1", "probe 127.0.0.1:7280"),
+        ("read capture.pcap udp port 7280", "put -r before the capture"),
+        ("read -r a.pcap b.pcap", "put -r before each"),
+        ("diagnose capture.pcap port 7280", "--port"),
+    ],
+)
+def test_habit_from_another_command_gets_the_equivalent(command_line, advice):
+    assert advice in usage_error(command_line)
+
+
 @pytest.mark.long
 @needs_programs("tcpdump")
-@pytest.mark.parametrize(("command", "reader"), [("sniff", "read"), ("diagnose", "diagnose"), ("watch", "watch")])
-def test_suggested_tcpdump_pipe_applies_the_filter(command, reader):
-    error = usage_error(f"{command} -i lo udp and not port 7282")
-    (tcpdump,) = re.findall(rf"sudo (tcpdump .*) \| scapy-chitchat {reader} -;", error)
+def test_suggested_tcpdump_pipe_applies_the_filter():
+    error = usage_error("sniff -i lo greater 1 and not port 7282")
+    (tcpdump,) = re.findall(r"sudo (tcpdump .*) \| scapy-chitchat read -;", error)
 
     tcpdump_on_stdin = shlex.split(tcpdump.replace("-i lo", "-r -"))
     capture_with_several_ports = (PCAPS / "v0-ipv6.pcap").read_bytes()

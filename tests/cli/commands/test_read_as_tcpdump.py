@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests tcpdump's filters and flags in ``read``."""
+
+import re
+import shutil
+import subprocess
+
+import pytest
+from scapy.layers.inet import IP, UDP, fragment
+from scapy.layers.l2 import Dot1Q, Ether
+
+from scapy_chitchat import read_messages
+from tests.support.capture_files import ETHERNET, timed_pcap_bytes
+from tests.support.commands import output_of, run
+from tests.support.packets import LARGE_SYN, SYN, syn_bytes
+from tests.support.programs import needs_programs
+
+HOSTILE_SYN = syn_bytes("a\x1b[2J\r\n\x9bz")
+
+
+@pytest.fixture
+def path(tmp_path):
+    def frame(source, payload):
+        link = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / Dot1Q(vlan=7)
+        return link / IP(src=source, dst="10.0.0.9") / UDP(sport=7280, dport=7280) / payload
+
+    frames = [(10, frame("10.0.0.1", HOSTILE_SYN)), (3711.5, frame("10.0.0.2", SYN)), (3711.25, frame("10.0.0.2", SYN))]
+    frames += [(3712, part) for part in fragment(frame("10.0.0.1", LARGE_SYN), 1400)]
+    path = tmp_path / "in.pcap"
+    path.write_bytes(timed_pcap_bytes([(time, bytes(packet)) for time, packet in frames], ETHERNET))
+    return path
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_filter_saves_the_matching_messages_with_their_fragments(path, jobs):
+    saved = path.with_name("out.pcapng")
+    result = run("read", "-nnr", path, "--jobs", jobs, "udp", "port", 7280, "-w", saved, "and host 10.0.0.1")
+    assert len(result.stdout.splitlines()) == 2
+    assert [message.data for message in read_messages(saved)] == [HOSTILE_SYN, LARGE_SYN]
+
+
+def test_filter_that_matches_nothing_lists_the_addresses(path):
+    assert "match 'port 53': the addresses seen are 10.0.0.1:7280" in run("read", "-r", path, "port 53").stderr
+
+
+@pytest.mark.parametrize("command", ["read -r in.pcap", "sniff -i missing0"])
+def test_refused_filter_creates_no_file(path, monkeypatch, command):
+    monkeypatch.chdir(path.parent)
+    assert "'vlan' is not supported" in run(*command.split(), "-w", "out.pcapng", "vlan 7").stderr
+    assert list(path.parent.iterdir()) == [path]
+
+
+def test_file_called_udp_is_still_read(path, monkeypatch):
+    monkeypatch.chdir(path.parent)
+    shutil.copy(path, "udp")
+    assert output_of("read", "udp") == output_of("read", path)
+
+
+@needs_programs("tcpdump")
+@pytest.mark.parametrize("flag", ["-tt", "-ttt", "-ttttt"])
+def test_times_are_those_of_tcpdump(path, flag):
+    theirs = subprocess.check_output(["tcpdump", flag, "-nr", "-"], input=path.read_bytes()).decode().splitlines()
+    ours = output_of("read", flag, "--jobs", 2, path).splitlines()
+    assert [line.split()[1] for line in ours] == [line.split()[0] for line in theirs[:4]]
+
+
+def test_t_hides_the_time_and_e_adds_the_link_layer(path):
+    output = output_of("read", "-te", "--jobs", 2, path)
+    assert output.startswith("     1  02:00:00:00:00:01 > 02:00:00:00:00:02  vlan 7  10.0.0.1:7280 > ")
+
+
+@pytest.mark.parametrize("flags", ["-x", "-X", "-vvXX"])
+def test_hex_dump_has_the_bytes_of_the_message(path, flags):
+    rows = re.findall(r"(?m)^ +0x\w{4}:  (.{1,39})", output_of("read", flags, "-c1", path))
+    assert bytes.fromhex("".join(rows)) == HOSTILE_SYN
+
+
+@pytest.mark.parametrize("flag", ["-A", "-X"])
+def test_dump_prints_control_characters_as_dots(path, flag):
+    _, *dump = output_of("read", flag, "-c1", path).splitlines()
+    assert "".join(line.split()[-1] for line in dump).endswith("a.[2J....z")
+
+
+@pytest.mark.parametrize("flag", ["-X", "-x", "-A", "-e", "-t"])
+@pytest.mark.parametrize("other", ["--json", "--fields=type", "--summary", "--metrics=9117"])
+def test_flag_that_cannot_apply_is_refused(flag, other):
+    result = run("sniff", "-i", "missing0", flag, other)
+    assert result.returncode == 2
+    assert f"{flag} has no effect with {other.partition('=')[0]}" in result.stderr
