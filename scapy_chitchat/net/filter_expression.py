@@ -34,7 +34,7 @@ _KEYWORDS = {*_SYMBOLS.values(), *_SIDES, *_IP_VERSIONS, *_KINDS, "(", ")"}
 _TCPDUMP_ONLY = (
     r"(ether|link|wlan|vlan|mpls|vxlan|geneve|llc|ppp|pppoe[ds]|proto|protochain|gateway|mask|broadcast|multicast"
     r"|less|greater|len|length|inbound|outbound|ifindex|[ar]arp|sctp|ig[mr]p|pim|vrrp|carp|ah|esp|stp|ipx|iso|isis"
-    r"|esis|clnp|atalk|decnet|lat|sca|mopdl|moprc|netbeui)([<=>].*)?|\w+\[.*"
+    r"|esis|clnp|atalk|decnet|lat|sca|mopdl|moprc|netbeui)([<=>\[].*)?|(ip6?|udp|tcp|icmp6?|arp|)\[.*"
 )
 """Matches other words in tcpdump's language, which must never be mistaken for host names."""
 _DECIMAL = r"(0|[1-9][0-9]{0,4})"  # tcpdump reads a number with a leading zero as octal
@@ -60,13 +60,14 @@ class Expression:
     def __init__(self, text: str, hosts: dict[str, list[str]] | None = None) -> None:
         """``hosts``: the addresses of names that have already been looked up. Any others are looked up now."""
         self.text = text
+        self.words = _words(text)
         self._hosts = hosts or {}
-        self._test, ports, is_port_list = _Parser(_words(text), self._hosts).expression(depth=0, until="")
+        self._test, ports, is_port_list = _Parser(self.words, self._hosts).expression(depth=0, until="")
         bits = "" if ports == _ALL_PORTS else f"{ports:b}"
         self.ports = [port for port, bit in enumerate(reversed(bits)) if bit == "1"]
         """Unless this is empty, the kernel can drop the traffic on all other ports."""
         self.is_port_list = is_port_list and ports != 0
-        self.other_protocols = sorted({word for word in _words(text) if _IP_VERSIONS.get(word) == ()})
+        self.other_protocols = sorted({word for word in self.words if _IP_VERSIONS.get(word) == ()})
         self.matches = lru_cache(maxsize=16384)(self._matches)
 
     def _matches(self, source: str | bytes, destination: str | bytes, source_port: int, destination_port: int) -> bool:
@@ -126,6 +127,8 @@ class _Parser:
     def _qualified_term(self, protocol: str, side: str, kind: str, depth: int) -> _Condition:
         if protocol and protocol not in _KINDS[kind]:
             raise ValueError(f"{protocol!r} can't qualify a {kind}, so put 'and' after it")
+        if side and self._words[self._at : self._at + 2] in (["or", "dst"], ["or", "src"]):
+            raise ValueError("'src or dst' is the default, so leave those words out")
         self._qualifiers = protocol, side, kind
         start = self._at
         term = self._term(depth + 1)
@@ -145,6 +148,8 @@ class _Parser:
         if kind in ("port", "portrange"):
             return _both(_protocol(protocol), _ports(word, kind, side))
         networks = [_network(word)] if kind == "net" else [*map(ip_network, self._addresses(word))]
+        if protocol in ("ip", "ip6") and not any(net.version in _IP_VERSIONS[protocol] for net in networks):
+            raise ValueError(f"{word!r} has the wrong IP version for {protocol!r}, so leave that word out")
         condition = _Condition(lambda hosts, _: any(hosts[end] in net for end in _SIDES[side] for net in networks))
         return _both(_protocol(protocol), condition)
 

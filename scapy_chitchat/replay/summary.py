@@ -97,8 +97,9 @@ def verification_line(messages: MessageStream, members: int, keys: int, *, is_co
 
 def general_warnings(messages: MessageStream) -> Iterator[str]:
     """Yield the warnings that apply to any replay, whatever its destination is."""
-    is_at_limit = messages.tally.sent.total() == messages._plan.max_messages  # the rest of the input wasn't searched
-    if messages.tally.sent and messages.unused and not is_at_limit:
+    is_at_limit = messages.tally.sent.total() == messages._plan.max_messages
+    may_be_past_limit = is_at_limit and not messages._has_finished_a_pass
+    if messages.tally.sent and messages.unused and not may_be_past_limit:
         unused = ", ".join(map(printable, sorted(messages.unused)))
         warning = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
         if node_ids := messages.rewriter.node_ids_instead():

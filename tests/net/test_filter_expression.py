@@ -130,6 +130,8 @@ def test_random_text_is_either_a_filter_or_gets_a_sentence():
         ("host 10.0.0.0/8", "10.0.0.0/8"),
         ("host fe80::1%eth0", "fe80::1%eth0"),
         ("host alice and inbound", "inbound"),
+        ("not ip host ::1", "::1"),
+        ("src or dst port 7280", "src or dst"),
         ("host carol", "carol"),
         ("net 10.0.0.1/8", "10.0.0.1/8"),
         ("net 10.0.0.0/010", "10.0.0.0/010"),

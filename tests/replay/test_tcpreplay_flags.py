@@ -114,3 +114,8 @@ def test_limit_stops_without_waiting_for_more_piped_input(tmp_path, mock_address
         process.stdin.write(write_messages(tmp_path, [member_syn()] * 2).read_bytes())
         process.stdin.flush()
         assert process.wait(TIMEOUT) == 0
+
+
+def test_limit_beyond_the_first_pass_still_reports_a_mistyped_node(short_capture, tmp_path):
+    result = run("replay", "-w", tmp_path / "out.pcapng", "-l0", "-L45", "--map-node", "typo=b", short_capture)
+    assert "typo; check --map-node" in result.stderr

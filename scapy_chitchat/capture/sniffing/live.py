@@ -302,11 +302,12 @@ class LiveSource(AbstractContextManager["LiveSource"]):
 
     def listening(self) -> str:
         """Return the line that says that the capture has begun: ``listening on eth0, UDP port 7280``."""
-        if self.settings.expression:
-            return f"listening on {self.title}, with the filter {self.settings.expression.text!r}"
         ports = sorted(self.settings.ports)
         noun = "ports" if len(ports) > 1 else "port"
         which = f"UDP {noun} {', '.join(map(str, ports))}" if ports else "all UDP ports"
+        if expression := self.settings.expression:
+            which = "" if expression.ports else f"{which}, "  # a range would make a very long list
+            which += f"with the filter {expression.text!r}"
         return f"listening on {self.title}, {which}"
 
     # --- shutting down ---

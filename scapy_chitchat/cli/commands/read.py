@@ -15,10 +15,9 @@ from typing import TYPE_CHECKING
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code
 from scapy_chitchat.cli.declarations import Command
-from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, refuse_filter_among
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, warn_of_filter_among
 from scapy_chitchat.cli.options.shared import Files, ReadOptions, saves_file
 from scapy_chitchat.net.filter_expression import Expression
-from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import only_printing
 
 if TYPE_CHECKING:
@@ -39,7 +38,7 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
     elif not files:
         raise WrongUsage("Missing argument 'FILE'")
     else:
-        refuse_filter_among(files, "to use a filter, put -r before the capture")
+        warn_of_filter_among(files, "to use a filter, put -r before the capture")
     output = Output(options)
     sources = Sources(files, output.counters, as_given=options.as_given, silent=not options.prints_messages)
     period = TimeRange(options.since, options.until, sources.files)
@@ -65,7 +64,7 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
 
 
 def _filter(words: list[str]) -> Expression | None:
-    pipe = f"use tcpdump: tcpdump -r FILE -w - {shell.quote(' '.join(words))} | scapy-chitchat read -"
+    pipe = "pipe 'tcpdump -w -' into 'scapy-chitchat read -r -', but filter ports in read, which keeps large messages"
     expression = parse_filter(words, if_unsupported=pipe, if_no_filter="to read several captures, put -r before each")
     if expression:
         explain_limits(expression)

@@ -20,7 +20,7 @@ def parse_filter(words: Sequence[str], *, if_unsupported: str, if_no_filter: str
     if display_filter := re.match(r"udp\.(src|dst|)port ?(?:==|eq) ?(\d+)", text):
         equivalent = " ".join(filter(None, ["udp", display_filter[1], "port", display_filter[2]]))
         raise WrongUsage(f"{display_filter[0]!r} is a Wireshark display filter: write {equivalent!r} instead")
-    if not starts_like_filter(text):
+    if not starts_like_filter(text.lower()):
         raise WrongUsage(f"{text.split()[0]!r} doesn't start a filter such as 'udp port 7280': {if_no_filter}")
     try:
         return Expression(text)
@@ -30,11 +30,12 @@ def parse_filter(words: Sequence[str], *, if_unsupported: str, if_no_filter: str
         raise WrongUsage(f"cannot use this filter: {error}") from None
 
 
-def refuse_filter_among(files: Sequence[str], advice: str) -> None:
-    """Raise WrongUsage if one of the arguments starts a filter. Existing files are exempt, even one called udp."""
+def warn_of_filter_among(files: Sequence[str], advice: str) -> None:
+    """Print ``advice`` if one of the arguments starts a filter. Existing files are exempt, even one called udp."""
     for word in files:
-        if starts_like_filter(word) and not os.path.lexists(word) and not glob(word):
-            raise WrongUsage(f"there is no file {word!r}; {advice}")
+        if not os.path.lexists(word) and starts_like_filter(word) and not glob(word):
+            complain(f"{word!r} is being read as a file name; {advice}")
+            return
 
 
 def explain_limits(expression: Expression, say: Callable[[str], None] = complain) -> None:
@@ -43,5 +44,5 @@ def explain_limits(expression: Expression, say: Callable[[str], None] = complain
 
     if expression.other_protocols:
         say(f"only UDP is captured, so nothing matches {' or '.join(expression.other_protocols)}")
-    if expression.ports and PORTS.keys() >= set(expression.ports):
+    if any(str(port) in expression.words for port in PORTS):
         say("a filter tests the packet inside a tunnel, so give the gossip port, and add --tunnels to a live capture")

@@ -15,7 +15,7 @@ from scapy_chitchat.capture.sniffing.live import LiveSource
 from scapy_chitchat.capture.sniffing.packet_socket import ANY
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Option
-from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, refuse_filter_among
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, warn_of_filter_among
 from scapy_chitchat.cli.options.preloading import preload
 from scapy_chitchat.cli.options.shared import TCPDUMP, Numeric, ReadingOptions, Seconds, Write, check_choice
 from scapy_chitchat.net.filter_expression import Expression, starts_like_filter
@@ -147,7 +147,7 @@ class LiveOptions:
             return self.with_filter(words, needs_all_traffic=True), []
         if bool(words) == bool(self.interface):
             raise WrongUsage("specify either capture files or an interface with -i")
-        refuse_filter_among(words, "a filter needs -i, so use --port to choose the ports in a capture file")
+        warn_of_filter_among(words, "a filter needs -i, so use --port to choose the ports in a capture file")
         if words and self.write:
             raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
         return self, words
@@ -163,6 +163,8 @@ class LiveOptions:
         _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
             raise WrongUsage("choose one of --port and --any-port")
+        if ports and self.expression and self.expression.ports and set(ports) != set(self.expression.ports):
+            raise WrongUsage("--port and the filter have different ports: list them all in one of the two")
         if not self.interface and sys.platform not in ("linux", "darwin"):  # other systems don't have "any"
             raise WrongUsage("specify an interface with -i: -D lists them")
         default_ports: Sequence[int] = () if self.any_port else UDP_PORTS

@@ -87,3 +87,9 @@ def test_flag_that_cannot_apply_is_refused(flag, other):
     result = run("sniff", "-i", "missing0", flag, other)
     assert result.returncode == 2
     assert f"{flag} has no effect with {other.partition('=')[0]}" in result.stderr
+
+
+def test_filter_without_r_gets_a_hint_and_the_capture_is_still_read(path):
+    result = run("read", path, "udp port 7280")
+    assert (result.returncode, result.stdout) == (1, output_of("read", path))
+    assert "put -r before the capture" in result.stderr

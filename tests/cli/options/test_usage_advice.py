@@ -50,9 +50,8 @@ def test_command_that_needs_all_traffic_only_suggests_a_list_of_ports(command, e
         ("sniff -nr capture.pcap", "scapy-chitchat read -r"),
         ("sniff -G 60", "-C"),
         ("probe --to 127.0.0.1", "probe 127.0.0.1:7280"),
-        ("read capture.pcap udp port 7280", "put -r before the capture"),
         ("read -r a.pcap b.pcap", "put -r before each"),
-        ("diagnose capture.pcap port 7280", "--port"),
+        ("diagnose -i missing0 --port 7281 udp port 7282", "list them all in one"),
     ],
 )
 def test_habit_from_another_command_gets_the_equivalent(command_line, advice):
