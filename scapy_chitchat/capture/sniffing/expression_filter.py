@@ -2,6 +2,7 @@
 """Applies a filter expression to live frames before they are saved, by testing the innermost UDP header of each.
 
 We don't wait for reassembly, or a matching message that has lost a fragment would be neither saved nor reported.
+If the first fragment is the one that was lost, the rule in userspace_filter.py applies.
 """
 
 from __future__ import annotations

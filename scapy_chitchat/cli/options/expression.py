@@ -45,4 +45,4 @@ def explain_limits(expression: Expression, say: Callable[[str], None] = complain
     if expression.other_protocols:
         say(f"only UDP is captured, so nothing matches {' or '.join(expression.other_protocols)}")
     if any(str(port) in expression.words for port in PORTS):
-        say("a filter tests the packet inside a tunnel, so give the gossip port, and add --tunnels to a live capture")
+        say("a filter tests the packet inside a tunnel, so give the gossip port (a live capture needs --tunnels too)")

@@ -163,8 +163,8 @@ class LiveOptions:
         _ = reading.unwrapper  # import the user's module now, so that it can't fail after the -w file is replaced
         if self.any_port and ports:
             raise WrongUsage("choose one of --port and --any-port")
-        if ports and self.expression and self.expression.ports and set(ports) != set(self.expression.ports):
-            raise WrongUsage("--port and the filter have different ports: list them all in one of the two")
+        if ports and self.expression and {"port", "portrange"}.intersection(self.expression.words):
+            raise WrongUsage("--port and the filter both choose ports: list them all in one of the two")
         if not self.interface and sys.platform not in ("linux", "darwin"):  # other systems don't have "any"
             raise WrongUsage("specify an interface with -i: -D lists them")
         default_ports: Sequence[int] = () if self.any_port else UDP_PORTS

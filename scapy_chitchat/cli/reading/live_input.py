@@ -48,7 +48,8 @@ def nothing_seen(source: LiveSource) -> str:
     if not source.settings.promiscuous and ANY not in source.names:
         mode_advice = "; on a bridge or a mirror port, leave out -p"
     if source.settings.expression:
-        return f"{line} match; for a tunnel, use --tunnels and filter on the addresses inside it{mode_advice}"
+        option = "" if source.settings.tunnels else "add --tunnels and "
+        return f"{line} match; for a tunnel, {option}filter on the addresses inside it{mode_advice}"
     ports = ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
         return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}{mode_advice}"

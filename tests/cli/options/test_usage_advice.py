@@ -51,6 +51,7 @@ def test_command_that_needs_all_traffic_only_suggests_a_list_of_ports(command, e
         ("sniff -G 60", "-C"),
         ("probe --to 127.0.0.1", "probe 127.0.0.1:7280"),
         ("read -r a.pcap b.pcap", "put -r before each"),
+        ("sniff -i missing0 --port 7281 port 7280 or host ::1", "list them all in one"),
         ("diagnose -i missing0 --port 7281 udp port 7282", "list them all in one"),
     ],
 )
