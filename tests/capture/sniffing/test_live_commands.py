@@ -43,10 +43,10 @@ def test_command_has_every_live_capture_option(command):
 
 
 @each_command
-def test_tcpdump_filter_expression_exits_2_and_suggests_port_option(command):
-    result = run(command, "-i", "nothing0", "udp", "port", "7281")
+def test_invalid_filter_expression_exits_2_and_names_the_word(command):
+    result = run(command, "-i", "nothing0", "udp", "port", "72810")
     assert result.returncode == 2
-    assert "use --port 7281 instead" in result.stderr
+    assert "'72810' is not a valid port" in result.stderr
 
 
 @pytest.mark.usefixtures("private_network")
