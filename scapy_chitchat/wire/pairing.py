@@ -4,7 +4,7 @@
 Gossip has no transaction ids, so we can only compare ports, message types and protocol versions. The body is ignored,
 because a node may well respond to a request that we consider invalid, and the user needs to see that.
 
-Two cases need to know about the other requests of the same ``sr()``. If it sends an invalid message and then a Syn, the
+Some cases depend on the other requests of the same ``sr()``. If it sends an invalid message and then a Syn, the
 SynAck belongs to the Syn, although the invalid message was first and matches anything. And on loopback, ``sr()`` also
 receives its own requests, which must not count as responses.
 """
@@ -80,11 +80,23 @@ def is_response(response: Packet, request: Packet) -> bool:
 
 
 def _is_from_another_port(response: Packet, request: Packet) -> bool:
-    """Return whether ``request`` went to another port than ``response`` came from, which Scapy doesn't check."""
+    """Return whether ``response`` belongs to a request to another port, which Scapy doesn't check."""
     source = getattr(response.underlayer, "sport", None)
     destination = getattr(request.underlayer, "dport", None)
     are_known = isinstance(source, int) and isinstance(destination, int)  # a port can be random, or a list
-    return are_known and source != destination
+    if not are_known or source == destination:
+        return False
+    exchange = _running_exchange(response)
+    if exchange is None:
+        return True
+    # Behind a port mapping, a node answers from a port that we didn't send anything to.
+    memo = vars(response)  # Scapy asks again for every unanswered request
+    if "_has_own_request" not in memo:
+        host, _ = _destination(request) or (None, None)
+        requests = map(_message_in, [*exchange.unanswered, *exchange.answered])
+        own_ports = [getattr(sent.underlayer, "sport", 0) for sent in requests if _destination(sent) == (host, source)]
+        memo["_has_own_request"] = getattr(response.underlayer, "dport", None) in own_ports
+    return bool(memo["_has_own_request"])
 
 
 def _header_of(message: Packet) -> Header:

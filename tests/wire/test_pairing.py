@@ -168,3 +168,12 @@ def test_silent_node_does_not_get_its_neighbors_response_unless_source_checks_ar
 def test_request_to_a_random_port_can_be_answered_from_any_port():
     request = UDP(sport=OUR_PORT, dport=RandNum(7000, 8000)) / syn(version=0)
     assert (UDP(sport=NODE_PORT, dport=OUR_PORT) / syn_ack(version=0)).answers(request)
+
+
+def test_response_through_a_port_mapping_is_paired_unless_another_request_went_to_its_port():
+    mapped = IPV4 / UDP(sport=OUR_PORT, dport=17280) / syn(version=0)
+    direct = IPV4 / UDP(sport=OUR_PORT, dport=NODE_PORT) / syn(version=0)
+    unrelated = IPV4 / UDP(sport=OUR_PORT + 2, dport=NODE_PORT) / syn(version=0)
+    response = IPV4 / UDP(sport=NODE_PORT, dport=OUR_PORT) / syn_ack(version=0)
+    assert run_sr([mapped, unrelated], [response]) == [(0, bytes(response[Chitchat]))]
+    assert run_sr([mapped, direct], [response, response]) == [(1, bytes(response[Chitchat]))]
