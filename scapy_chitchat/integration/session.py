@@ -29,6 +29,7 @@ from scapy.utils import RawPcapReader
 from scapy_chitchat.capture import Counters, Datagram, DatagramReader, Frame, MessageFilter, Unwrap
 from scapy_chitchat.capture.headers.link_types import LINKS
 from scapy_chitchat.capture.inputs import link_type_of
+from scapy_chitchat.capture.packet_frames import packet_frames
 from scapy_chitchat.integration import buffers
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
@@ -116,6 +117,8 @@ class ChitchatSession(DefaultSession):
         """For each live socket, the number of packets that were dropped before the capture began."""
         self._joined: list[Packet] = []
         """If Linux joined several datagrams, ``process`` can only return the first. It leaves the rest for ``recv``."""
+        self._unedited: Packet | None = None
+        """The packet that ``recv`` is passing to ``process``, which then needn't rebuild it to look for edits."""
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
@@ -127,6 +130,8 @@ class ChitchatSession(DefaultSession):
         except EOFError:
             self._warn_of_missing_fragments(inf)
             raise
+        if type(self).process is ChitchatSession.process:  # a subclass may edit the packet first
+            self._unedited = packet
         message = self.process(packet) if packet else None
         if message:
             self._warn_of_truncation(sock, is_packet_socket=is_packet_socket)
@@ -138,8 +143,15 @@ class ChitchatSession(DefaultSession):
         """Return a packet with the message in ``pkt``; None if there is none, or if fragments are still missing."""
         if isinstance(pkt, Chitchat):
             return pkt
-        data = pkt.original or bytes(pkt)
-        datagrams = self._datagrams_in(type(pkt), data, float(pkt.time), pkt.wirelen or len(data))
+        is_unedited = pkt is self._unedited
+        self._unedited = None
+        if is_unedited or not (pkt.original or any(layer.raw_packet_cache for layer in pkt.iterpayloads())):
+            data = pkt.original or bytes(pkt)
+            length = pkt.wirelen or len(data)
+        else:  # this also corrects the lengths that an edit has outdated
+            frame = next(packet_frames(pkt, link_type_of(type(pkt)), 1, pkt.time))
+            data, length = frame.data or bytes(pkt), frame.length
+        datagrams = self._datagrams_in(type(pkt), data, float(pkt.time), length)
         packets = [_packet_for(pkt, datagram, self.payload) for datagram in datagrams]
         self._joined = packets[1:]
         return packets[0] if packets else None

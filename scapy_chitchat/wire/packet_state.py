@@ -32,6 +32,8 @@ def get_state(pkt: WirePacket) -> dict[str, Any]:
     state["underlayer"] = wire_underlayer(pkt)  # a body needs its header for the protocol version
     if (size := partial_size(pkt)) is not None:
         state["_partial_size"] = size
+    if pkt.post_transforms:
+        state["post_transforms"] = pkt.post_transforms
     return state
 
 

@@ -237,3 +237,21 @@ def test_session_keeps_a_frames_padding_on_any_port(ip, port):
     (packet,) = sniff(offline=[Ether(data)], session=ChitchatSession)
     assert ChitchatSyn in packet
     assert bytes(packet) == data
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+@pytest.mark.parametrize("cluster_id", ["prod", "a longer name", "x"])
+def test_process_keeps_the_edits_to_a_dissected_packet(cluster_id, is_copy):
+    packet = Ether(bytes(frame_with(syn_bytes("demo"))))
+    packet.cluster_id, packet[IP].dst = cluster_id, "10.0.0.9"
+    result = ChitchatSession().process(packet.copy() if is_copy else packet)
+    assert (result.cluster_id, result[IP].dst) == (cluster_id, "10.0.0.9")
+
+
+def test_subclass_can_edit_a_packet_before_processing_it():
+    class Redirecting(ChitchatSession):
+        def process(self, pkt):
+            pkt[IP].dst = "10.0.0.9"
+            return super().process(pkt)
+
+    assert sniff(offline=[frame_with(SYN)], session=Redirecting)[0][IP].dst == "10.0.0.9"
