@@ -14,7 +14,8 @@ values. ``probe --json`` adds ``"format": "scapy-chitchat.cluster 1"`` next to c
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import cast
+from copy import copy
+from typing import NamedTuple
 
 import msgspec
 
@@ -74,8 +75,6 @@ class Member(msgspec.Struct, MemberIdentity):
     """The member's keys. If you pass a dict of names and values, it is converted to a list."""
 
     def __post_init__(self) -> None:
-        if isinstance(self.key_values, dict):
-            self.key_values = [KeyValue(key, value) for key, value in self.key_values.items()]
         version = 0
         for key in self.keys:
             key.version = key.version or version + 1
@@ -91,7 +90,9 @@ class Member(msgspec.Struct, MemberIdentity):
     def keys(self) -> list[KeyValue]:
         """The same list as ``key_values``. Use this one to read the keys, because type checkers know that it is never a
         dict."""
-        return cast("list[KeyValue]", self.key_values)
+        if isinstance(self.key_values, dict):
+            self.key_values = [KeyValue(key, value) for key, value in self.key_values.items()]
+        return self.key_values
 
     @property
     def chitchat_id(self) -> ChitchatId:
@@ -103,7 +104,38 @@ class Member(msgspec.Struct, MemberIdentity):
         return NodeDigest(*self.chitchat_id, self.heartbeat, self.last_gc_version, self.max_version)
 
 
-class Membership(msgspec.Struct):
+class _Announced(NamedTuple):
+    """A member as it was at the time of the last answer, with copies of its keys by version."""
+
+    member: Member
+    max_version: int
+    keys: dict[int, KeyValue]
+
+
+def _announce(member: Member, before: _Announced | None) -> _Announced:
+    """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
+    before = before or _Announced(member, 0, {})
+    latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
+    announced: dict[int, KeyValue] = {}
+    for key in member.keys:
+        snapshot = copy(key)  # another thread may be editing the key
+        if snapshot != before.keys.get(snapshot.version):
+            has_restarted_count = member is not before.member and snapshot.version <= before.max_version
+            if not snapshot.version or snapshot.version in before.keys or has_restarted_count:
+                latest += 1
+                key.version = snapshot.version = latest
+        announced[snapshot.version] = snapshot
+    names = {key.key for key in announced.values()}
+    has_lost_key = any(key.key not in names and key.status == "Set" for key in before.keys.values())
+    if has_lost_key and member.last_gc_version <= before.max_version:
+        # Without a tombstone, the only way to remove a key is to make the nodes start over.
+        member.last_gc_version = member.max_version = latest + 1
+    if announced != before.keys:
+        member.max_version = max([member.max_version, *announced])
+    return _Announced(member, max(latest, member.max_version), announced)
+
+
+class Membership(msgspec.Struct, dict=True):
     """One node's view of a cluster."""
 
     cluster_id: str
@@ -123,6 +155,9 @@ class Membership(msgspec.Struct):
         """Return the answer to a Syn: a SynAck with as many of the sender's missing changes as fit, or BadCluster."""
         if syn.cluster_id != self.cluster_id:
             return BadCluster(syn.version)
+        announced = vars(self).setdefault("_announced", {})  # not a field, which would end up in the JSON
+        for identity, member in {member.chitchat_id: member for member in self.members}.items():
+            announced[identity] = _announce(member, announced.get(identity))
         digest = tuple(sorted((member.digest_entry() for member in self.members), key=sort_key))
         empty = SynAck(syn.version, digest=digest)
         room = MAX_DATAGRAM - len(encode(empty))
@@ -138,7 +173,7 @@ def _missing_operations(member: Member, known: NodeDigest | None) -> Iterator[De
     floor = known.max_version if known else 0
     if member.max_version <= floor:
         return
-    if floor < member.last_gc_version:
+    if known and max(floor, known.last_gc_version) < member.last_gc_version:
         floor = 0  # the node has missed deletions that were since garbage-collected, so it has to start over
     yield NodeOp(*member.chitchat_id, member.last_gc_version, floor)
     newer = sorted((key for key in member.keys if key.version > floor), key=lambda key: key.version)

@@ -31,6 +31,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
+from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers
 from tests.support.peers import free_port, running_nodes
@@ -311,3 +312,29 @@ def test_real_node_learns_the_members_through_raw_packets(host):
 def test_machine_without_a_cluster_says_what_to_pass():
     with pytest.raises(ValueError, match="pass cluster="):
         ChitchatNode_am().parse_options()
+
+
+@pytest.mark.usefixtures("peer")
+def test_real_node_gets_every_kind_of_edit_to_a_running_machine():
+    with GossipSocket("127.0.0.1:0") as sock:
+        address = f"127.0.0.1:{sock.ins.getsockname()[1]}"
+        member = Member("sim", address, key_values={"a": "1"})
+        machine = ChitchatNode_am(cluster=Membership("test", [member]), opened_socket=sock, verbose=False)
+        node = {"version": NEWEST, "node_id": "real", "listen": "127.0.0.1:0", "seeds": [address]}
+        with running_nodes(node) as nodes, answering(machine):
+
+            def values():
+                pairs = nodes.members_known_to("real").get("sim", {}).get("key_values", [])
+                return {pair["key"]: pair["value"] for pair in pairs}
+
+            wait_until_equal(values, {"a": "1"})
+            member.keys[0].value = "edited"
+            wait_until_equal(values, {"a": "edited"})
+            member.keys.append(KeyValue("b", "added"))
+            wait_until_equal(values, {"a": "edited", "b": "added"})
+            del member.keys[0]
+            wait_until_equal(values, {"b": "added"})
+            member.key_values = {"c": "assigned"}
+            wait_until_equal(values, {"c": "assigned"})
+            machine.cluster.members[0] = Member("sim", address, key_values={"c": "replaced"})
+            wait_until_equal(values, {"c": "replaced"})

@@ -113,3 +113,23 @@ def test_answer_is_truncated_where_a_real_node_would_truncate_it(excess_bytes, e
     largest_section = room - 3 * blocks
     _node_op, *key_values = answer_about(member_with_section_of(largest_section + excess_bytes)).delta
     assert len(key_values) == expected_keys
+
+
+def test_answer_continues_for_a_sender_that_has_already_started_over():
+    entry = member_entry(max_version=4, last_gc_version=8)
+    assert answer_about(member_with_three_keys(last_gc_version=8), entry).delta[0].from_version_excluded == 4
+
+
+# --- editing members ---
+
+
+@pytest.mark.parametrize(("version", "expected"), [(4, 10), (0, 10), (6, 10), (50, 50), (5, 5)])
+def test_edited_key_gets_the_next_version_unless_the_user_chose_a_free_one(version, expected):
+    member = member_with_three_keys()
+    cluster = Membership("c", [member])
+    cluster.answer(Syn(cluster_id="c"))
+    member.keys[0].value, member.keys[0].version = "new", version
+    for _ in range(2):
+        answer = cluster.answer(Syn(cluster_id="c"))
+        assert {op.key: op.version for op in answer.delta[1:]} == {"k4": expected, "k6": 6, "k9": 9}
+        assert answer.digest[0].max_version == max(expected, 9)
