@@ -82,6 +82,7 @@ DECOMPRESSORS: dict[bytes, Callable[[], Any]] = {
     **dict.fromkeys(_SKIPPABLE, _Zstd),
 }
 """For each magic number, a function that creates an object like ``bz2.BZ2Decompressor``."""
+_LONGEST_MAGIC = max(map(len, DECOMPRESSORS))
 
 _ERRORS = (zlib.error, lzma.LZMAError, zstandard.ZstdError, OSError, EOFError, RuntimeError, ValueError, MemoryError)
 
@@ -91,19 +92,19 @@ def magic_of(start: bytes) -> bytes:
     return next((magic for magic in DECOMPRESSORS if start.startswith(magic)), b"")
 
 
-def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Iterator[bytes]:
+def decompressed(
+    magic: bytes, start: bytes, more: Callable[[], bytes], captures: tuple[bytes, ...] = ()
+) -> Iterator[bytes]:
     """Yield the decompressed bytes of a file in pieces. Several compressed streams in a row are read as one.
 
     ``magic``: the result of ``magic_of``. ``start``: the bytes that were read already. ``more``: returns the next ones,
-    or ``b""`` at the end. Raises Damaged if the file is cut off or damaged, and ImportError if lz4 is not installed.
+    or ``b""`` at the end. ``captures``: the magic numbers of uncompressed captures.
+
+    Raises Damaged if the file is cut off or damaged, and ImportError if lz4 is not installed.
     """
     data = start
-    while next_magic := magic_of(data):
-        if magic in _SKIPPABLE:  # the first real frame decides the format
-            magic = next_magic
-        if next_magic not in (magic, *_SKIPPABLE):
-            return
-        decompressor = DECOMPRESSORS[next_magic]()
+    while magic:
+        decompressor = DECOMPRESSORS[magic]()
         while not decompressor.eof:
             if not data and decompressor.needs_input:
                 data = more()
@@ -118,9 +119,13 @@ def decompressed(magic: bytes, start: bytes, more: Callable[[], bytes]) -> Itera
             data = b""
             if piece:
                 yield piece
-        data = decompressor.unused_data or b""
-        while len(data) < len(magic):  # read enough to see whether another stream follows
-            chunk = more()
-            if not chunk:
-                break
-            data += chunk
+        # Read enough to see whether another stream follows. xz and gzip allow zeros as padding before it.
+        data = (decompressor.unused_data or b"").lstrip(b"\0")
+        while len(data) < _LONGEST_MAGIC and (chunk := more()):
+            data = (data + chunk).lstrip(b"\0")
+        last_magic, magic = magic, magic_of(data)
+    # Trailing bytes, such as a message from ssh, are harmless unless more of the capture is behind them.
+    while 0 < len(data) < PIECE and (chunk := more()):
+        data += chunk
+    if any(marker in data for marker in (last_magic, *captures)):
+        raise Damaged("is damaged")

@@ -200,7 +200,7 @@ class Feed:
             magic = magic_of(start)
             if not magic:
                 return start
-            pieces = decompressed(magic, start, partial(self._read, CHUNK))
+            pieces = decompressed(magic, start, partial(self._read, CHUNK), (*PCAP_MAGICS, PCAPNG_MAGIC))
             self._read = lambda _size, pieces=pieces: next(pieces, b"")  # the default binds this layer's iterator
             self._reads_ahead = True
         raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")

@@ -52,6 +52,21 @@ def test_concatenated_compressed_streams_are_read_as_one(compress, chunk_size):
 
 
 @every_format
+@pytest.mark.parametrize("chunk_size", [1, 1000])
+def test_streams_after_padding_or_in_another_format_are_read(compress, chunk_size):
+    parts = [compress(CAPTURE[:30]), compress(CAPTURE[30:50]), COMPRESSORS["xz"](CAPTURE[50:]), b"Connection closed"]
+    assert list(CaptureFile(SlowPipe(bytes(8).join(parts), chunk_size))) == frames_in(CAPTURE)
+
+
+@every_format
+def test_capture_that_continues_after_its_compressed_streams_is_reported(compress):
+    for rest in (b"junk" + compress(CAPTURE), CAPTURE):
+        frames, error = frames_and_error(compress(CAPTURE) + rest)
+        assert frames == frames_in(CAPTURE)
+        assert "is damaged" in str(error)
+
+
+@every_format
 def test_text_is_skipped_both_outside_and_inside_compression(compress):
     assert frames_in(b"Welcome\n\n" + compress(b"tcpdump: listening\n" + CAPTURE)) == frames_in(CAPTURE)
 
