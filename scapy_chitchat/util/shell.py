@@ -92,7 +92,7 @@ def _installer(environment: str) -> tuple[str, ...]:
         return ("pipx", "runpip", os.path.basename(environment), "install")
     if find_spec("pip") is None:
         return ("uv", "pip", "install", "--python", sys.executable)
-    return ("pip", "install")
+    return (sys.executable, "-m", "pip", "install")  # unless this environment is active, a bare pip is another one's
 
 
 def fold(command: str, width: int) -> list[str]:

@@ -73,9 +73,9 @@ def environment_folder(on_linux, tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_install_command_uses_pip_if_it_is_installed(environment_folder, monkeypatch):
+def test_install_command_uses_the_pip_of_the_running_python(environment_folder, monkeypatch):
     monkeypatch.setattr(shell, "find_spec", lambda name: object())
-    assert shell.install_command("lz4", ".[export]") == "pip install lz4 '.[export]'"
+    assert shell.install_command("lz4", ".[export]") == f"{shell.quote(sys.executable)} -m pip install lz4 '.[export]'"
 
 
 def test_install_command_uses_uv_if_pip_is_missing(environment_folder, monkeypatch):
@@ -92,7 +92,7 @@ def test_install_command_uses_pipx_in_a_pipx_environment(environment_folder, mon
 def test_install_command_works_in_an_unreadable_environment(environment_folder, monkeypatch):
     monkeypatch.setattr(shell, "find_spec", lambda name: object())
     with mock.patch("os.stat", side_effect=PermissionError):
-        assert shell.install_command("lz4") == "pip install lz4"
+        assert shell.install_command("lz4") == f"{shell.quote(sys.executable)} -m pip install lz4"
 
 
 def test_install_command_still_uses_pipx_after_dropping_root(environment_folder):

@@ -12,6 +12,8 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
+from scapy_chitchat.util.shell import install_command
+
 pytest.importorskip("prometheus_client")
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -188,7 +190,7 @@ def test_metrics_without_prometheus_client_says_what_to_install(monkeypatch):
     _, error = error_from_sniff("--metrics", METRICS_PORT)
     assert error == (
         "scapy-chitchat: --metrics needs prometheus_client, from the 'metrics' extra: "
-        "run pip install '.[metrics]' in the repository, or pip install prometheus_client"
+        f"run {install_command()} '.[metrics]' in the repository, or {install_command()} prometheus_client"
     )
 
 
