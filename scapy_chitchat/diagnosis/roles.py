@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from operator import itemgetter
@@ -42,8 +42,11 @@ _STATEFUL_POD = re.compile(r"(?P<set>.+)-(?P<number>[0-9]{1,9})")
 """A StatefulSet's name and a number, as in quickwit-indexer-0."""
 _ANY_SERVICE = ""
 """The service under which we file the nodes with an unknown role."""
-_METASTORE = re.compile("metastore(-read-replica)?(?!.{,63}(indexer|searcher|janitor|compactor|control.plane))")
+_METASTORE = re.compile(r"metastore(-read-replica|-ro\b)?(?!.{,63}(indexer|searcher|janitor|compactor|control.plane))")
 """Finds the kind of metastore in a service or a name. A name such as metastore-test-indexer-0 doesn't count."""
+_MAX_SERVICES = 16
+_MAX_SERVICES_LENGTH = 256
+"""How much of ``enabled_services`` we read. Every pod in a workload inherits the list, which multiplies its cost."""
 _FOREVER = 1 << 64
 
 
@@ -94,7 +97,7 @@ class Roles:
     def _metastore_role(self, member: Lifetime) -> Role:
         """Return an extra role that metastores share, whether their keys or only their names identify them."""
         matches = map(_METASTORE.search, self.of(member) or [member.node_id])
-        return frozenset(f"any {match[0]}" for match in matches if match)
+        return frozenset("any read replica" if match[1] else "any metastore" for match in matches if match)
 
     def pod(self, member: Lifetime) -> PodName:
         """Return the workload and the pod number in a generation's name."""
@@ -148,11 +151,10 @@ class Roles:
         providers.pop(_ANY_SERVICE, None)
         for service, members in providers.items():
             served_until = max(last_steady[service], last_steady[_ANY_SERVICE])
-            runs = Counter(member.node_id for member in members)
             crashes = []
             for member in (member for member in members if member.is_gone and member.last > served_until):
-                # A node that leaves for good while others carry on was replaced or scaled down.
-                if runs[member.node_id] > 1 or self._unserved([service], member.last, member.last + SECOND):
+                # A node that exits while others keep serving may be part of a rollout or a scale-down.
+                if self._unserved([service], member.last, member.last + SECOND):
                     crashes.append(member.last)
             if crashes and now - max(crashes) <= MAX_REPEAT_GAP and any(member.lived for member in members):
                 since = served_until or min(crashes)
@@ -204,7 +206,8 @@ def _pod_name(node_id: str, node_ids: Collection[str]) -> PodName:
 
 def _services(member: Lifetime) -> Role:
     """Return a generation's services. Quickwit lists them in random order, and 0.8 writes ``control_plane``."""
-    return frozenset(member.services.lower().replace("_", "-").replace(",", " ").split())
+    names = member.services[:_MAX_SERVICES_LENGTH].lower().replace("_", "-").replace(",", " ").split()
+    return frozenset(names[:_MAX_SERVICES])
 
 
 def _in_service(member: Lifetime) -> Iterator[Span]:

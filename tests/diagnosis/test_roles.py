@@ -27,6 +27,9 @@ def generation(node, first=1, last=NOW):
         ("vm1=metastore", "vm2", True),
         ("vm1=metastore", "metastore-2=searcher", True),
         ("vm1=metastore", "vm2=metastore_read_replica", True),
+        ("metastore-5d8f7c9b6-x2k4p", "metastore-ro-7c6b5f4d8-m9qzt", True),
+        ("vm1=metastore_read_replica", "metastore-ro-0", False),
+        ("metastore-paris-0", "metastore-rome-0", False),
         ("metastore-test-metastore-0", "metastore-test-indexer-0", True),
     ],
 )
@@ -53,13 +56,25 @@ def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expe
     assert [(since // SECOND, until // SECOND) for since, until in loops] == expected
 
 
-@pytest.mark.parametrize(("names", "is_loop"), [("abcdefgh", False), ("abababab", True)], ids=["rollouts", "restarts"])
-def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(names, is_loop):
+@pytest.mark.parametrize("names", ["abcdefgh", "abababab"], ids=["Deployment", "StatefulSet"])
+def test_repeated_rollouts_are_not_a_crash_loop_if_a_pod_is_always_serving(names):
     runs = [generation(f"{name}=indexer", 1 + 60 * number, 80 + 60 * number) for number, name in enumerate(names)]
-    assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop
+    assert list(Roles(runs).crash_loops(NOW * SECOND)) == []
 
 
 @pytest.mark.parametrize(("now", "is_loop"), [(NOW, True), (900, False)])
 def test_crash_loop_of_new_pods_counts_until_no_restart_can_be_expected(now, is_loop):
     runs = [generation("a=indexer", 1, 100), generation("b=indexer", 110, 120), generation("c=indexer", 200, 210)]
     assert bool(list(Roles(runs).crash_loops(now * SECOND))) == is_loop
+
+
+@pytest.mark.parametrize(
+    ("services", "expected"),
+    [
+        pytest.param(",".join(map(str, range(1000))), set(map(str, range(16))), id="many services"),
+        pytest.param("s" * 1000, {"s" * 256}, id="one long service"),
+    ],
+)
+def test_pods_only_inherit_the_start_of_a_huge_list_of_services(services, expected):
+    pod = generation("pod-1")
+    assert Roles([generation(f"pod-0={services}"), pod]).of(pod) == expected
