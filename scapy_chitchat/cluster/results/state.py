@@ -72,7 +72,7 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     in_digest: bool
     """Whether the observer still lists the subject in its digests."""
     key_values: dict[str, KeyValueState]
-    """The keys in this copy, by name. Don't modify the dict, since equal copies with over 1,000 keys share it."""
+    """The keys in this copy, by name. Equal copies only share this dict in a state with over two million keys."""
     unknown_versions: list[tuple[int, int]]
     """Version ranges that the replica may hold but that weren't captured. Each excludes its start and includes its
     end."""
@@ -150,9 +150,30 @@ class ClusterState(Result, frozen=True, gc=False):
     """What each node that sent a digest knows about the others."""
 
 
-_MAX_COPIED_KEYS = 1000
-"""Equal replicas with more keys than this share one dict, because it only takes a tiny Syn to add an observer."""
-_SharedContents = dict[tuple[int, int, int, Gaps], tuple[dict[str, KeyValueState], Ranges]]
+_MAX_SMALL_REPLICA_KEYS = 1000
+_MAX_COPIED_KEYS = 2_000_000
+"""How many keys a snapshot copies between large replicas. We need a limit because a tiny Syn can add an observer."""
+
+
+class _ReplicaContents:
+    """Gives each replica its own dict of keys. Past ``_MAX_COPIED_KEYS``, large replicas that are equal share one."""
+
+    def __init__(self) -> None:
+        self._large: dict[tuple[int, int, int, Gaps], tuple[dict[str, KeyValueState], Ranges]] = {}
+        self._copied_keys = 0
+
+    def of(
+        self, tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps
+    ) -> tuple[dict[str, KeyValueState], Ranges]:
+        _, gc_version, max_version = numbers
+        selection = subject, gc_version, max_version, gaps
+        key_values, unknown = self._large.get(selection) or _contents(tracker, subject, numbers, gaps)
+        if len(key_values) > _MAX_SMALL_REPLICA_KEYS:
+            self._large[selection] = key_values, unknown
+            if self._copied_keys < _MAX_COPIED_KEYS:
+                self._copied_keys += len(key_values)
+                key_values = key_values.copy()
+        return key_values, unknown
 
 
 class PresumedReplicas(NamedTuple):
@@ -175,7 +196,7 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         for generation, observer in tracker.observers.items()
         if observer.has_stated
     }
-    shared: _SharedContents = {}
+    contents = _ReplicaContents()
     return ClusterState(
         cluster_id=tracker.cluster_id,
         time=time,
@@ -184,7 +205,7 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         predicted=tracker.predicted,
         nodes=_nodes(tracker, presumed),
         observers=[
-            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time, shared))
+            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time, contents))
             for generation in _sorted_by_name(tracker, presumed)
         ],
     )
@@ -218,7 +239,9 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
 
 
-def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int, shared: _SharedContents) -> list[ReplicaState]:
+def _replicas(
+    tracker: Tracker, presumed: PresumedReplicas, time: int, contents: _ReplicaContents
+) -> list[ReplicaState]:
     """Return the states of an observer's replicas. They only include verdicts if it is still sending at ``time``."""
     observer, replicas, gaps, unproven = presumed
     is_sending = counts_in_state(observer.last_digest_at, time, tracker.interval)
@@ -231,12 +254,8 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int, shared: _
     for subject in _sorted_by_name(tracker, replicas):
         is_dropped = subject in observer.dropped
         alive, phi = _verdict(tracker, observer, subject, windows.get(subject), time)
-        numbers, own_gaps = replicas[subject], gaps.get(subject, NO_GAPS)
-        _, gc_version, max_version = numbers
-        selection = subject, gc_version, max_version, own_gaps
-        key_values, unknown = shared.get(selection) or _contents(tracker, subject, numbers, own_gaps)
-        if len(key_values) > _MAX_COPIED_KEYS:
-            shared[selection] = key_values, unknown
+        numbers = replicas[subject]
+        key_values, unknown = contents.of(tracker, subject, numbers, gaps.get(subject, NO_GAPS))
         states.append(
             ReplicaState(
                 *tracker.ids[subject],
