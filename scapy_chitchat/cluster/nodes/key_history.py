@@ -286,8 +286,10 @@ class History:
         return self.versions[numbers[place - 1]] if place else None
 
     def tombstones(self, after: int, up_to: int) -> list[Version]:
-        """Return the versions in (after, up_to] that delete their key, either immediately or after a TTL."""
+        """Return the versions in (after, up_to] that delete their key, now or after a TTL, and weren't replaced."""
         versions = [self.versions[number] for number in self._numbers(after, up_to)]
+        # ``up_to`` is a last_gc_version, so that version was collected even if its key has been set again since.
+        versions = [version for version in versions if version.version == up_to or version is self.newest(version.key)]
         return [version for version in versions if DeletionStatus[version.status].is_collectable]
 
     # --- forgetting ---

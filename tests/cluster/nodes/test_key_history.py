@@ -147,3 +147,17 @@ def test_deleted_value_does_not_come_back_when_tidy_discards_its_tombstone():
     max_version = last_gc_version = 2
     history.tidy([(max_version, last_gc_version)])
     assert held_by_replica(history, max_version=2, last_gc_version=2) == {}
+
+
+def test_tombstones_leave_out_a_key_whose_ttl_was_renewed():
+    history = history_of(
+        read_section([kv("lease", version=1, status="DeleteAfterTtl")]),
+        TOMBSTONE,
+        read_section([kv("lease", version=3, status="DeleteAfterTtl")], from_version=2),
+    )
+    assert [version.key for version in history.tombstones(0, 2)] == ["k"]
+
+
+def test_tombstones_include_the_last_collected_key_even_if_it_was_set_again():
+    history = history_of(FIRST_VERSION, TOMBSTONE, read_section([kv("k", version=3)], from_version=2))
+    assert [version.key for version in history.tombstones(0, 2)] == ["k"]
