@@ -7,7 +7,7 @@ pod with a higher number. Kubernetes removes the highest pods first, so a scale-
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
@@ -27,9 +27,10 @@ def is_long(downtime: int) -> bool:
 class Damage:
     """Answers questions about the outages in one cluster, as of the time ``now``."""
 
-    def __init__(self, roles: Roles, now: int) -> None:
+    def __init__(self, roles: Roles, now: int, lost_indexers: Collection[Lifetime] = ()) -> None:
         self._roles = roles
         self._now = now
+        self._lost_indexers = lost_indexers
 
     def downtime(self, outage: Outage) -> int:
         """Return how much of an outage counts. After an announced shutdown, only a hole or a vacant role does."""
@@ -58,4 +59,6 @@ class Damage:
             return False
         if any(member.fatal for member in members):
             return False  # We saw the message that made it panic.
+        if any(member in self._lost_indexers for member in members):
+            return False  # It would have announced a scale-down.
         return not any(self._roles.leaves_hole(member, self._now) for member in members)

@@ -13,7 +13,7 @@ without announcing a shutdown:
     it has restarted three times        _repeated_restarts      warning
     it keeps on restarting              _repeated_restarts      problem
     it is gone, but indexer-2 isn't     _lost_nodes             problem, since it leaves a hole in the StatefulSet
-    it is gone, and indexer-0 is left   _possible_scale_downs   warning
+    it is gone, and indexer-0 is left   _possible_scale_downs   warning, unless we saw it die with a ready ingester
 
 A Deployment's pods come back under new names, so for those we can only compare numbers (turnover.py):
 
@@ -71,7 +71,7 @@ class OutageRules:
         self._destinations = destinations
         self._period = period
         self._roles = self.history.roles
-        self._damage = Damage(self._roles, facts.now)
+        self._damage = Damage(self._roles, facts.now, facts.reach.past.lost_indexers)
         self._pool = OutagePool(self.history, facts)
         self.moves: set[frozenset[str]] = set()
         """The pairs of cluster_ids between which nodes have moved."""

@@ -16,7 +16,7 @@ def longest_outage(cluster: ClusterAssessment) -> int:
     reach, now = cluster.facts.reach, cluster.facts.now
     roles = Roles(reach.past.members)
     loops = [reach.past.watched(*span) for span in roles.crash_loops(now) if not is_unread(*span, reach)]
-    return max([0, *loops, *_node_downtimes(cluster, Damage(roles, now))])
+    return max([0, *loops, *_node_downtimes(cluster, Damage(roles, now, reach.past.lost_indexers))])
 
 
 def _node_downtimes(cluster: ClusterAssessment, damage: Damage) -> Iterator[int]:

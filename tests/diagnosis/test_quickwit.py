@@ -52,6 +52,28 @@ def test_shutdown_is_announced_by_ingester_status_but_not_by_readiness(key, valu
     assert (problem.severity, problem.nodes) == (severity, [C.node_id])
 
 
+@pytest.mark.parametrize(
+    ("statuses", "missed_changes", "severity"),
+    [
+        pytest.param(["ready"], 0, "problem", id="crashed"),
+        pytest.param(["ready", "retiring"], 0, "note", id="scaled down"),
+        pytest.param(["ready"], 1, "warning", id="announcement may have been missed"),
+        pytest.param([], 0, "warning", id="status unknown"),
+    ],
+)
+def test_losing_the_highest_indexer_is_a_problem_if_it_was_still_ready(statuses, missed_changes, severity):
+    *others, highest = (ScriptedNode(number + 1, name=f"indexer-{number}") for number in range(3))
+    gossip = GossipingCluster(*others, highest)
+    gossip.run(seconds=10)
+    for status in statuses:
+        gossip.set(highest, "ingester.status", status)
+    gossip.versions[highest] += missed_changes
+    gossip.run(seconds=2)
+    stop(gossip, highest)
+    (problem,) = gossip.problems()
+    assert (problem.severity, problem.nodes) == (severity, [highest.node_id])
+
+
 def test_metastore_that_stopped_before_the_capture_is_an_unreachable_problem():
     gossip = GossipingCluster(A, B, others={METASTORE: LAST_HEARTBEAT})
     gossip.run(seconds=60)

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.life import Absence, Life
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, absence_threshold, is_dead_in_diagnosis, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
-from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, newest_value, unread_changes
+from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, is_known, newest_value, unread_changes
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
@@ -96,6 +96,8 @@ class Past(NamedTuple):
     """The members that have changed keys during the capture, according to the digests, which no captured delta has."""
     cut_deltas: Sequence[TimeCounts] = ()
     """The truncated SynAcks and Acks that may belong to the cluster."""
+    lost_indexers: Collection[Lifetime] = ()
+    """The indexers that disappeared during the capture, while their ``ingester.status`` was still ``ready``."""
 
 
 def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int, unread: UnreadPeriods) -> Past:
@@ -108,6 +110,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
     ignored = dict(tracker.ignored_nodes.current(tracker.time, tracker.interval))
     members = []
     unread_by_member = {}
+    lost_indexers = set()
     for generation, life in tracker.lives.items():
         # A starting Quickwit node fetches the states of nodes that are long gone, and gossips them with heartbeat 0.
         if not life.heartbeat:
@@ -116,6 +119,8 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         members.append(_lifetime(tracker, generation, is_gone=is_gone, is_dropped=generation not in listed))
         if changes := unread_changes(tracker, generation):
             unread_by_member[members[-1]] = changes
+        if is_gone and members[-1].lived and _is_ingester_ready(tracker, generation):
+            lost_indexers.add(members[-1])
     losses = [
         (time, tracker.ids[sender].node_id, tracker.ids[receiver].node_id)
         for time, sender, receiver in tracker.losses.lost_requests
@@ -131,6 +136,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         unread_elsewhere=unread.of(None, absence_threshold(tracker.interval)),
         unread_changes=unread_by_member,
         cut_deltas=[unread.cut_deltas[name] for name in (tracker.cluster_id, None) if name in unread.cut_deltas],
+        lost_indexers=lost_indexers,
     )
 
 
@@ -161,6 +167,12 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
         fatal=fatal if stopped_at_fatal_message else "",
         silences=[(since, until) for since, until in life.past_pauses if watched(since, until) > pause],
     )
+
+
+def _is_ingester_ready(tracker: Tracker, generation: int) -> bool:
+    """Return whether an indexer's status is ``ready``, and the capture hasn't missed a change to it."""
+    status = newest_value(tracker, generation, "ingester.status")
+    return status.value.lower() == "ready" and is_known(tracker, generation, "ingester.status")
 
 
 def _first_announcement(tracker: Tracker, generation: int) -> int:
