@@ -10,7 +10,7 @@ How complete is the capture?
 
 1. It *has the traffic* of a node if it contains at least ``TRAFFIC_SHARE`` of the messages that the node has read.
 2. It is *whole* for a node if it contains all of them. The last ``WHOLE_AFTER`` are enough, as long as less than
-   ``MISSING_SHARE`` of the cluster's messages are missing. The events in rules 4, 5 and 7 depend on this.
+   ``MISSING_SHARE`` of its own or the cluster's messages are missing. The events in rules 4, 5 and 7 depend on this.
 
 When a node sends a digest:
 
@@ -133,7 +133,11 @@ class LossAccounting:
         """Return whether the capture has every message that a node reads (rule 2)."""
         if not inbox.certainly_missed:
             return True
-        return inbox.captured_in_a_row >= WHOLE_AFTER and self.not_captured < MISSING_SHARE * self.read
+        if inbox.captured_in_a_row < WHOLE_AFTER:
+            return False
+        # A capture on one host misses most of the cluster's messages, but can still have all of the local node's.
+        has_few_gaps = inbox.certainly_missed < MISSING_SHARE * inbox.read_captured
+        return has_few_gaps or self.not_captured < MISSING_SHARE * self.read
 
     def share(self, generations: Iterable[int]) -> float | None:
         """Return the captured fraction of the messages that these generations have read, or None if they read none.

@@ -104,6 +104,15 @@ def test_rule_2_is_whole_again_100_messages_after_a_small_gap(missing, captured_
     assert nodes.losses.is_whole(nodes.receiver.inbox) is expected
 
 
+def test_rule_2_is_whole_again_for_the_local_node_although_other_hosts_are_not_captured():
+    nodes = TwoNodes()
+    nodes.losses.inbox_settled(nodes.sender, InboxResult([], [], 500), begins_round=False, interval=SECOND)
+    nodes.receiver_sends_digest(read=100, unexplained=1)
+    nodes.receiver_sends_digest(read=100)
+    assert nodes.losses.is_whole(nodes.receiver.inbox)
+    assert not nodes.losses.is_whole(nodes.sender.inbox)
+
+
 @pytest.mark.parametrize(
     ("known_generation", "not_captured"),
     [
