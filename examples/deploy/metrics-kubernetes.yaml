@@ -20,6 +20,7 @@ spec:
         prometheus.io/port: "9117"
     spec:
       hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet  # so that --probe can resolve a Service's name
       containers:
         - name: sniff
           image: scapy-chitchat  # your image, built from the Dockerfile in this folder

@@ -50,3 +50,15 @@ def test_deployment_examples_only_use_options_that_exist(commands):
         if program == "scapy-chitchat":
             help_text = output_of(subcommand, "--help")
             assert [word for word in arguments if word.startswith("-") and word not in help_text] == []
+
+
+def test_exporter_daemonset_uses_the_clusters_dns():
+    manifest = yaml.safe_load((DEPLOY / "metrics-kubernetes.yaml").read_text("utf-8"))
+    assert manifest["spec"]["template"]["spec"]["dnsPolicy"] == "ClusterFirstWithHostNet"
+
+
+def test_exporter_unit_waits_for_the_network_and_keeps_retrying():
+    unit = configparser.ConfigParser()
+    unit.read(DEPLOY / "chitchat-metrics.service")
+    assert unit["Unit"]["Wants"] == unit["Unit"]["After"] == "network-online.target"
+    assert unit["Service"].getint("RestartSec") > 2  # systemd gives up after five starts in ten seconds
