@@ -9,7 +9,7 @@ the live budget apply to the growth too.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
@@ -24,10 +24,13 @@ HARMLESS_GROWTH = 1 << 20
 HARMLESS_SIZE = 2400
 """A message that decompresses to this size stays within HARMLESS_GROWTH, even if half of it is one unprintable name."""
 _SPECIAL_GROWTH = 5
-"""The growth per *special* byte: a control character, or any byte of a string that isn't all ASCII. JSON needs six
-bytes for a control character, and a single emoji makes Python use four bytes for every character of the string."""
+"""The growth per *special* byte: a control character, or any byte of a non-ASCII character. JSON needs six
+bytes for a control character."""
+_WIDE_GROWTH = 3
+"""The growth per character of a *wide* string. A single emoji makes Python use four bytes for each of them."""
 _PRINTABLE_ASCII = bytes(range(0x20, 0x7F))
 _FREE_SPECIAL_BYTES = 1 << 20
+_OPERATION_SIZE = 100
 _ITEM_GROWTH = 1 << 10
 """The growth per item beyond MAX_ITEMS, so that a SynAck's two lists can't cost twice as much as one."""
 
@@ -44,7 +47,8 @@ def repeat_cost(name: str | None) -> int:
     """Return the growth from printing a node ID or cluster ID once more."""
     if not name:
         return 0
-    return max(0, len(name) + _SPECIAL_GROWTH * _special_bytes(name) - LONGEST_USUAL_NAME)
+    size = len(name) + _SPECIAL_GROWTH * _special_bytes(name) + _WIDE_GROWTH * _wide_length(name)
+    return max(0, size - LONGEST_USUAL_NAME)
 
 
 def may_grow(size: int, names: Iterable[str | None]) -> bool:
@@ -59,6 +63,8 @@ def growth(values: Mapping[str, Any]) -> int:
     for node_id, count in Counter(map(attrgetter("node_id"), delta)).items():
         total += repeat_cost(node_id) * (count - 1)
     total += _ITEM_GROWTH * max(0, len(digest) + len(delta) - MAX_ITEMS)
+    wide_length = sum(map(_wide_length, _strings((*digest, *delta))))
+    total += _WIDE_GROWTH * max(0, wide_length - _FREE_SPECIAL_BYTES)
     special_bytes = sum(map(_special_bytes, _strings((*digest, *delta))))
     return total + _SPECIAL_GROWTH * max(0, special_bytes - _FREE_SPECIAL_BYTES)
 
@@ -66,6 +72,11 @@ def growth(values: Mapping[str, Any]) -> int:
 def outgrows(values: Mapping[str, Any], limit: int) -> bool:
     """Return whether a message with these fields grows by more than the stream limit allows."""
     return growth(values) > max(limit, HARMLESS_GROWTH)
+
+
+def delta_size(delta: Sequence[object]) -> int:
+    """Estimate the bytes that it takes to keep a delta and print it."""
+    return sum(map(len, _strings(delta))) + _OPERATION_SIZE * len(delta) + growth({"delta": delta})
 
 
 def _strings(items: Iterable[object]) -> Iterator[str]:
@@ -78,5 +89,9 @@ def _strings(items: Iterable[object]) -> Iterator[str]:
 
 
 def _special_bytes(text: str) -> int:
-    encoded = text.encode()
-    return len(encoded.translate(None, _PRINTABLE_ASCII) if text.isascii() else encoded)
+    return len(text.encode().translate(None, _PRINTABLE_ASCII))
+
+
+def _wide_length(text: str) -> int:
+    is_wide = not text.isascii() and len(text.encode("utf-16-le")) > 2 * len(text)
+    return len(text) if is_wide else 0

@@ -91,3 +91,8 @@ def test_live_budget_charges_for_growth(ending, tmp_path):
     messages = read_messages(write_datagrams(tmp_path / "a.pcap", [padded] * 3 + [ordinary]))
     datagrams = [message.datagram._replace(time=1) for message in messages]
     assert [datagram.data for datagram in without_oversized(datagrams, Counters())] == [padded, ordinary]
+
+
+@pytest.mark.parametrize("character", ["ü", "€", "\N{FIRE}"])
+def test_values_with_one_non_ascii_character_each_are_decoded(character):
+    assert len(decode(encode(with_values("v" * 8000 + character, 1200))).delta) == 1201
