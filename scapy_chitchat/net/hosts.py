@@ -91,8 +91,9 @@ def _move_in_value(key: str, value: str) -> str:
 
 def _move_hosts(key: str, text: str) -> str:
     """Return ``text``, which is either the key or its value, with every host moved to loopback."""
+    key_has_hint = bool(patterns.ADDRESS_HINT.search(key))
     # This step goes first because it looks for words such as "host" nearby, and the others insert "localhost".
-    text = patterns.NAME_WITH_PORT.sub(partial(_replace_name_with_port, key), text)
+    text = patterns.NAME_WITH_PORT.sub(partial(_replace_name_with_port, key_has_hint), text)
     text = patterns.URL_HOST.sub(_replace_host, text)
     text = patterns.GRPC_HOST.sub(_replace_host, text)
     text = patterns.HOST_FIELD.sub(_replace_field, text)
@@ -126,14 +127,14 @@ def _replace_host(match: re.Match[str]) -> str:
     return match["before"] + _loopback(match["host"])
 
 
-def _replace_name_with_port(key: str, match: re.Match[str]) -> str:
+def _replace_name_with_port(key_has_hint: bool, match: re.Match[str]) -> str:
     """Replace the name in NAME:PORT, unless it is a plain word and nothing else suggests that it is a host."""
     name, port = match["name"], int(match["port"])
     if port > _MAX_PORT:
         return name
-    if port in _SERVICE_PORTS or not patterns.PLAIN_WORD.fullmatch(name):
+    if key_has_hint or port in _SERVICE_PORTS or not patterns.PLAIN_WORD.fullmatch(name):
         return "localhost"
-    context = f"{key} {_text_before(match)}{name}"
+    context = _text_before(match) + name
     return "localhost" if patterns.ADDRESS_HINT.search(context) else name
 
 

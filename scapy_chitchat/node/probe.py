@@ -33,12 +33,16 @@ from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
 from scapy_chitchat.node.requests import VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.growth import delta_size
 from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
 MAX_ANSWERS = 4096
 """We give up if the node is still sending new members and keys after this many answers, since it may never stop."""
+
+_MAX_DELTA_BYTES = 128 << 20
+"""We also give up after this much data, because a small answer can decompress to many megabytes."""
 
 MAX_FRUITLESS = 3
 """How many answers in a row may contain nothing new before we give up."""
@@ -157,6 +161,10 @@ def probe_known_node(address: Address, answers_from: Address, cluster_id: str) -
     return _Probe(address, cluster_id, VERSIONS[::-1], TIMEOUT, TRIES, answers_from).run(watch=0)
 
 
+class _TooMuchDataError(Exception):
+    """Ends a probe whose answers exceed _MAX_DELTA_BYTES."""
+
+
 class _Reply(NamedTuple):
     """A single answer from the node. The public ``Answer`` is the result of the whole probe."""
 
@@ -196,6 +204,7 @@ class _Probe:
         self.name = join_address(self.address[0], self.address[1])
         has_zone = any(self.address[3:])  # only link-local IPv6 addresses have one
         self.collected = CollectedAnswers(self.name if has_zone else "")
+        self.delta_bytes = 0
 
         # Statistics for the Answer
         self.answers = 0
@@ -226,6 +235,9 @@ class _Probe:
                     f"nothing is listening at {self.name} (UDP): is the node up, and is this its gossip port?"
                 ) from None
             trouble = _STOPPED
+        except _TooMuchDataError:
+            trouble = f"its keys and values exceed the probe's limit of {_MAX_DELTA_BYTES >> 20} MiB"
+            watch = 0  # we haven't waited long enough to call any member silent
         except OSError as error:
             raise NoAnswerError(f"{self.name}: {error.strerror}") from None
         watched = 0.0
@@ -411,6 +423,9 @@ class _Probe:
         message = self._decode_answer(data, sender)
         if message is None:
             return None
+        self.delta_bytes += delta_size(message.delta)
+        if self.delta_bytes > _MAX_DELTA_BYTES:
+            raise _TooMuchDataError
         is_late = self.collected.is_late(message)
         has_new_data = self.collected.take_answer(message)
         if is_late and not has_new_data:

@@ -97,6 +97,8 @@ def name_in_table(name: str) -> str:
     return printable(without_middle(name, _MAX_NAME_IN_TABLES))
 
 
+_MAX_HOST_NAME = 255
+"""Dropping words one at a time takes quadratic time, so a longer name loses its middle first."""
 _DOMAIN = re.compile(r"\.\S*")
 _HASH = re.compile(r"(?<=-)([0-9b-df-hj-np-tv-xz]{6,10}-|[0-9a-f-]{8,40})(?=[0-9a-z]{5}…?$)")
 """The generated part of a name, except for its last five characters: a Kubernetes hash, or a hexadecimal ID."""
@@ -109,7 +111,7 @@ def short_names(names: Iterable[str], max_length: int) -> dict[str, str]:
     The parts that say least about a node's role go first: a domain such as ``.quickwit-headless.default``, then the
     hash in ``metastore-5d8f7c9b6-x2k4p``, and then leading words that most names share, such as ``quickwit-``.
     """
-    short = {name: name for name in names}
+    short = {name: without_middle(name, max(max_length, _MAX_HOST_NAME)) for name in names}
     for pattern in (_DOMAIN, _HASH):
         short |= {name: pattern.sub("…", text, count=1) for name, text in short.items() if len(text) > max_length}
     while word := _word_to_drop(list(short.values()), max_length):
@@ -142,11 +144,13 @@ def _truncated_name(name: str, max_length: int) -> str:
 
 
 _DIGITS = re.compile(r"([0-9]{1,30})")
+_MAX_SORTED_NUMBERS = 64
+"""The rest of a string is compared as text, because each number takes far more memory than its digits."""
 
 
 def natural_order(text: str) -> tuple[str | int, ...]:
     """Return a sort key that compares the numbers in a string by value, so that node-2 comes before node-10."""
-    parts = _DIGITS.split(text)  # the numbers end up at the odd positions
+    parts = _DIGITS.split(text, maxsplit=_MAX_SORTED_NUMBERS)  # the numbers end up at the odd positions
     return tuple(int(part) if position % 2 else part for position, part in enumerate(parts))
 
 

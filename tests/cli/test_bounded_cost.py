@@ -1,21 +1,28 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a command needs grows with the sum of the sizes that a sender controls, and not with their product.
 
-To keep these tests quick, they use the lowest stream limit, and messages that are correspondingly small.
+To keep these tests quick, most use the lowest stream limit, and messages that are correspondingly small.
 """
 
+import cProfile
 import shutil
 import tracemalloc
 from contextlib import suppress
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 
 from scapy_chitchat.capture.decode_cache import RECENT
+from scapy_chitchat.net import host_patterns
+from scapy_chitchat.watch import rows
+from scapy_chitchat.watch.style.names import names_for
 from tests.support import commands
 from tests.support.call_counts import count_calls
 from tests.support.costly_messages import COUNTS, LENGTHS, Sizes, command_lines, write_capture
+from tests.support.costly_strings import CONTENTS, LAST_KEY, LONG_NAMES, ONE_LETTER, PODS, probe_answers, write_cluster
+from tests.support.costly_strings import LENGTH as STRING_LENGTH
+from tests.support.watching import watch_snapshot_at
 
 LENGTH, COUNT = 60_000, 100
 PRODUCT = LENGTH * COUNT
@@ -106,3 +113,96 @@ def test_state_does_not_list_many_keys_again_for_each_observer():
 
     with patch("scapy_chitchat.cli.commands.state._print_clusters"):
         assert calls(observers=40) - calls(observers=20) < 20 * 1100
+
+
+# --- what the strings contain ---
+
+
+def calls_and_memory(function, argument):
+    RECENT.clear()
+    RECENT._bytes = 0
+    tracemalloc.start()
+    try:
+        with cProfile.Profile() as profile:
+            function(argument)
+        return sum(entry.callcount for entry in profile.getstats()), tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+def assert_contents_add_little(function, make_input=write_cluster, extra_calls=0):
+    """Compare the cost of each kind of contents with that of equally long strings of one letter."""
+    function(make_input("x"))  # imports what the command needs
+    usual_calls, usual_memory = calls_and_memory(function, make_input(ONE_LETTER))
+    for kind, text in CONTENTS.items():
+        calls, memory = calls_and_memory(function, make_input(text))
+        assert calls < 2 * usual_calls + extra_calls, kind
+        factor = 1.5 if text.isascii() else 7  # an emoji makes Python use four bytes per character
+        assert memory < factor * usual_memory, kind
+
+
+SIGNS_OF_WORK = {
+    "read -v": LAST_KEY,
+    "diagnose": f"{PODS + LONG_NAMES} nodes",
+    "state --keys": LAST_KEY,
+    "timeline --all": LAST_KEY,
+    "follow *": LAST_KEY,
+    "report -o out": "pod-3",
+    "export --jobs 1 -o out --csv": LAST_KEY,
+    "replay -w out --fill-gaps --to-loopback": "14 messages",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("line", SIGNS_OF_WORK)
+def test_contents_of_strings_add_little_to_a_command(line):
+    def run_and_check(capture):
+        result = commands.run(*line.split(), capture)
+        output = result.stdout + result.stderr
+        for file in list(Path().rglob("*")):
+            if file.is_file() and file != capture:
+                output += file.read_text(encoding="latin-1")
+                file.unlink()
+        shutil.rmtree("out", ignore_errors=True)
+        assert result.returncode in (0, 1, 3), result.stderr
+        assert SIGNS_OF_WORK[line] in output
+
+    # The guard against remote addresses has to parse every address in the 10 long keys and values.
+    extra_calls = 5 * 10 * STRING_LENGTH if line.startswith("replay") else 0
+    assert_contents_add_little(run_and_check, extra_calls=extra_calls)
+
+
+@pytest.mark.long
+def test_contents_of_strings_add_little_to_the_members_table_of_watch():
+    # This leaves out Textual, whose work depends on how often its timers fire.
+    def list_members(capture):
+        (cluster,) = watch_snapshot_at.__wrapped__(capture).clusters
+        names = names_for(cluster.state, [cluster.state], width=160)
+        assert len(rows.members(cluster, names)) == PODS + LONG_NAMES
+
+    assert_contents_add_little(list_members)
+
+
+@pytest.mark.long
+def test_contents_of_strings_add_little_to_probe(udp_receiver):
+    def probe(answers):
+        remaining = iter(answers)
+
+        def ask(line, _request, _timeout, merge_datagram):
+            return merge_datagram(next(remaining), line.address)
+
+        with patch("scapy_chitchat.node.probe.ask", ask):
+            result = commands.run("probe", udp_receiver.endpoint, "--cluster-id", "c", "--watch", 0, "--key", "*")
+        assert result.returncode == 0, result.stderr
+        assert LAST_KEY in result.stdout
+
+    assert_contents_add_little(probe, probe_answers)
+
+
+def test_replay_does_not_search_a_long_key_again_for_each_port():
+    # A search is a single call however long it takes, so count the characters instead.
+    capture = write_cluster(CONTENTS["ports"])
+    with patch.object(host_patterns, "ADDRESS_HINT", Mock(wraps=host_patterns.ADDRESS_HINT)) as hint:
+        result = commands.run("replay", "--to-loopback", "-w", "out", capture)
+    assert "14 messages" in result.stdout
+    assert 0 < sum(len(call.args[0]) for call in hint.search.call_args_list) < 100 * STRING_LENGTH

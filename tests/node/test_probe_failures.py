@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat import Member, Membership, encode, probe
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.node.probe import NoAnswerError, NotChitchatError, ProbeError
-from scapy_chitchat.records.classes import SynAck
+from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SynAck
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support.packets import EMPTY_ACK
 from tests.support.peers import free_port
@@ -170,3 +170,16 @@ def test_probe_ignores_garbage_before_a_valid_answer(udp_receiver):
     threading.Thread(target=answer_with_garbage_first, daemon=True).start()
     answer = probe(udp_receiver.endpoint, "c", timeout=TIMEOUT, tries=1)
     assert [member.node_id for member in answer.members] == ["a"]
+
+
+def test_probe_stops_at_its_size_limit_without_calling_a_member_silent(probe_fake_node):
+    node = ("a", 1, "127.0.0.1:7280")
+
+    def respond(request):
+        known = request.digest[0].max_version if request.digest else 0
+        keys = [KeyValueOp(f"k{n}", "v" * 60_000, n + 1, "Set") for n in range(known, min(known + 500, 2500))]
+        return [encode(SynAck(digest=(NodeDigest(*node, 5, 0, 2500),), delta=(NodeOp(*node, 0, known), *keys)))]
+
+    answer = probe_fake_node(respond, watch=0.01)
+    assert answer.trouble == "its keys and values exceed the probe's limit of 128 MiB"
+    assert [(len(member.key_values), member.state) for member in answer.members] == [(2000, None)]

@@ -13,6 +13,7 @@ from scapy_chitchat.util.text import (
     either,
     harmless_json,
     matches,
+    natural_order,
     one_line,
     parse_duration,
     printable,
@@ -158,3 +159,9 @@ def test_no_pattern_matches_none():
 @pytest.mark.parametrize(("patterns", "expected"), [("", []), ("a*", ["a*"]), (["a", "b"], ["a", "b"])], ids=repr)
 def test_as_patterns_turns_a_string_into_a_sequence(patterns, expected):
     assert list(as_patterns(patterns)) == expected
+
+
+def test_sort_key_stays_small_for_a_name_with_many_numbers():
+    stem = "ab300" * 13_000
+    assert len(natural_order(stem)) < 200
+    assert natural_order(stem + "a") < natural_order(stem + "b")
