@@ -140,7 +140,10 @@ class ChitchatSession(DefaultSession):
         yield from joined
 
     def process(self, pkt: Packet) -> Packet | None:
-        """Return a packet with the message in ``pkt``; None if there is none, or if fragments are still missing."""
+        """Return a packet with the message in ``pkt``; None if there is none, or if fragments are still missing.
+
+        If you have edited a dissected packet, its IP and UDP lengths are computed again.
+        """
         if isinstance(pkt, Chitchat):
             return pkt
         is_unedited = pkt is self._unedited

@@ -114,16 +114,19 @@ class _Announced(NamedTuple):
 
 def _announce(member: Member, before: _Announced | None) -> _Announced:
     """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
-    before = before or _Announced(member, 0, {})
+    if before is None:
+        before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if key.version})
+    # A new Member numbers its keys from 1, so those versions aren't the user's choice.
+    counts_from_1 = all(key.version == number for number, key in enumerate(member.keys, 1))
+    used_up = before.max_version if member is not before.member and counts_from_1 else member.last_gc_version
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
     announced: dict[int, KeyValue] = {}
     for key in member.keys:
         snapshot = copy(key)  # another thread may be editing the key
-        if snapshot != before.keys.get(snapshot.version):
-            has_restarted_count = member is not before.member and snapshot.version <= before.max_version
-            if not snapshot.version or snapshot.version in before.keys or has_restarted_count:
-                latest += 1
-                key.version = snapshot.version = latest
+        is_edited = snapshot != before.keys.get(snapshot.version)
+        if is_edited and (snapshot.version <= used_up or snapshot.version in before.keys):
+            latest += 1
+            key.version = snapshot.version = latest
         announced[snapshot.version] = snapshot
     names = {key.key for key in announced.values()}
     has_lost_key = any(key.key not in names and key.status == "Set" for key in before.keys.values())

@@ -133,3 +133,21 @@ def test_edited_key_gets_the_next_version_unless_the_user_chose_a_free_one(versi
         answer = cluster.answer(Syn(cluster_id="c"))
         assert {op.key: op.version for op in answer.delta[1:]} == {"k4": expected, "k6": 6, "k9": 9}
         assert answer.digest[0].max_version == max(expected, 9)
+
+
+def test_key_with_the_version_that_a_removal_used_up_is_still_sent():
+    member = member_with({"a": "", "b": ""})
+    cluster = Membership("c", [member])
+    for _ in range(2):
+        caught_up = cluster.answer(Syn(cluster_id="c")).digest
+        member.key_values = member.keys[:1]
+    member.keys.append(KeyValue("c", "", version=3))
+    assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta[1:]] == ["c"]
+
+
+def test_deliberately_stale_versions_are_sent_as_they_are():
+    cluster = Membership("c", [member_with([KeyValue("a", "new", version=9)])])
+    cluster.members[0].max_version = 8
+    assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
+    cluster.members[0] = member_with([KeyValue("a", "old", version=3)])
+    assert cluster.answer(Syn(cluster_id="c")).delta[1].version == 3

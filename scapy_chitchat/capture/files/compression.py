@@ -127,5 +127,7 @@ def decompressed(
     # Trailing bytes, such as a message from ssh, are harmless unless more of the capture is behind them.
     while 0 < len(data) < PIECE and (chunk := more()):
         data += chunk
+    if DECOMPRESSORS.get(last_magic) is _Gzip:
+        last_magic += b"\x08"  # its only compression method, because two bytes often occur by chance
     if any(marker in data for marker in (last_magic, *captures)):
         raise Damaged("is damaged")

@@ -151,3 +151,7 @@ def test_window_above_the_limit_is_not_reported_as_damage(header):
     with pytest.raises(CaptureError, match="128 MiB") as raised:
         frames_in(header + bytes(20))
     assert "not a pcap" not in str(raised.value)
+
+
+def test_trailing_bytes_that_only_contain_the_gzip_magic_number_are_ignored():
+    assert frames_in(gzip.compress(CAPTURE) + b"junk\x1f\x8bjunk") == frames_in(CAPTURE)
