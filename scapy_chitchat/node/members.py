@@ -40,7 +40,7 @@ FORMAT = Format("scapy-chitchat.cluster", 1)
 """The format of cluster files. A file that doesn't state its format is taken to be version 1."""
 
 
-class KeyValue(msgspec.Struct):
+class KeyValue(msgspec.Struct, dict=True):
     """One of a member's keys."""
 
     key: str
@@ -53,7 +53,7 @@ class KeyValue(msgspec.Struct):
     """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
 
 
-class Member(msgspec.Struct, MemberIdentity):
+class Member(msgspec.Struct, MemberIdentity, dict=True):
     """A cluster member and its keys.
 
     Raises ValueError if a value cannot be encoded in a message, or if two keys have the same version.
@@ -77,11 +77,13 @@ class Member(msgspec.Struct, MemberIdentity):
     def __post_init__(self) -> None:
         version = 0
         for key in self.keys:
-            key.version = key.version or version + 1
+            if not key.version:
+                key.version = vars(key)["_assigned"] = version + 1  # unlike the user's versions, ours may be replaced
             version = max(version, key.version)
         if len({key.version for key in self.keys}) < len(self.keys):
             raise ValueError(f"two keys of {self.node_id!r} have the same version")
         self.max_version = max(self.max_version, version)
+        vars(self)["_initial_max"] = self.max_version  # any key beyond this was added later
         item_bytes(self.digest_entry(), ProtocolVersion.V0)  # raises ValueError for what cannot be sent
         for key in self.keys:
             item_bytes(KeyValueOp(key.key, key.value, key.version, key.status), ProtocolVersion.V0)
@@ -115,18 +117,18 @@ class _Announced(NamedTuple):
 def _announce(member: Member, before: _Announced | None) -> _Announced:
     """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
     if before is None:
-        before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if key.version})
-    # A new Member numbers its keys from 1, so those versions aren't the user's choice.
-    counts_from_1 = all(key.version == number for number, key in enumerate(member.keys, 1))
-    used_up = before.max_version if member is not before.member and counts_from_1 else member.last_gc_version
+        initial = vars(member).get("_initial_max", member.max_version)
+        before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial})
+    used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
     announced: dict[int, KeyValue] = {}
     for key in member.keys:
         snapshot = copy(key)  # another thread may be editing the key
         is_edited = snapshot != before.keys.get(snapshot.version)
-        if is_edited and (snapshot.version <= used_up or snapshot.version in before.keys):
+        is_outdated = vars(key).get("_assigned") == snapshot.version <= before.max_version
+        if is_edited and (is_outdated or snapshot.version <= used_up or snapshot.version in before.keys):
             latest += 1
-            key.version = snapshot.version = latest
+            key.version = snapshot.version = vars(key)["_assigned"] = latest
         announced[snapshot.version] = snapshot
     names = {key.key for key in announced.values()}
     has_lost_key = any(key.key not in names and key.status == "Set" for key in before.keys.values())

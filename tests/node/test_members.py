@@ -151,3 +151,19 @@ def test_deliberately_stale_versions_are_sent_as_they_are():
     assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
     cluster.members[0] = member_with([KeyValue("a", "old", version=3)])
     assert cluster.answer(Syn(cluster_id="c")).delta[1].version == 3
+
+
+def test_switching_between_prepared_members_sends_each_change():
+    cluster = Membership("c")
+    digest = ()
+    for member in [member_with({"a": "up"}), member_with({"a": "down"})] * 2:
+        cluster.members = [member]
+        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
+        assert [op.value for op in answer.delta[1:]] == [member.keys[0].value]
+        digest = answer.digest
+
+
+def test_key_that_is_added_before_the_first_answer_raises_max_version():
+    member = member_with([])
+    member.keys.append(KeyValue("a", "", version=2))
+    assert answer_about(member).digest[0].max_version == 2

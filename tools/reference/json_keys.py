@@ -271,7 +271,11 @@ EVENTS = {
     "forgotten": EventKind("An observer has forgotten a dead node."),
     "changed": EventKind("A new value is seen for a key. This includes a new key's first value.", _CHANGE),
     "deleted": EventKind("The deletion of a key is seen for the first time.", _CHANGE),
-    "collected": EventKind("A node garbage-collects one of its deleted or expired keys.", "key value version status"),
+    "collected": EventKind(
+        "A node garbage-collects one of its deleted or expired keys. We may miss this if the key is set again "
+        "before the node's next captured digest.",
+        "key value version status",
+    ),
     "propagated": EventKind(
         "A version has reached every observer, except those that a peer declared dead.", "version seconds first last"
     ),

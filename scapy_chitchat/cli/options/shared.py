@@ -219,10 +219,10 @@ Types = Annotated[
 
 
 # --- groups ---
-# Groups are never compared, and generating the methods for that would slow down the start of every command.
+# Groups are never printed, and generating a repr for each would slow down the start of every command.
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class ReadingOptions:
     """The options that say how messages are found in frames."""
 
@@ -276,7 +276,7 @@ class ReadingOptions:
         return ReadingSettings(self.ports, self.dedup, self.unwrapper, self.skip_bytes, self.stream_bytes)
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class FileOptions(ReadingOptions):
     """The options that say how captures in files are read."""
 
@@ -284,7 +284,7 @@ class FileOptions(ReadingOptions):
     as_given: AsGiven = False
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class Subjects:
     """The options for the node, key and cluster that a command is about."""
 
@@ -294,7 +294,7 @@ class Subjects:
     cluster: ClusterId = ()
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class MessageSubjects(Subjects):
     """The options that select messages by their contents, their sender and their receiver."""
 
@@ -312,7 +312,7 @@ class MessageSubjects(Subjects):
     receiver: Receiver = ()
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class Period:
     """The options that select messages by the time at which they were captured."""
 
@@ -331,7 +331,7 @@ class Period:
             raise WrongUsage(f"--since {self.since} is after --until {self.until}")
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class PrintingOptions:
     """The options that say which messages are printed, and how."""
 
@@ -397,7 +397,7 @@ class PrintingOptions:
         return self.asks_for_messages or not (self.summary or self.stats)
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     """The options of every command that prints messages."""
 
@@ -432,7 +432,7 @@ class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
         return Criteria(**{name: getattr(self, name) for name in names})
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, repr=False)
 class ReadOptions(FileOptions, MessageOptions, Period):
     """The options of the command ``read``."""
 
