@@ -119,7 +119,11 @@ def _announce(member: Member, before: _Announced | None) -> _Announced:
     if before is None:
         initial = vars(member).get("_initial_max", member.max_version)
         before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial})
-    used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
+    used_up = member.last_gc_version  # a removal takes up a version too
+    if member is not before.member:
+        # A copy doesn't remember which versions we assigned, but we always count from 1.
+        counts_from_1 = all(key.version == number for number, key in enumerate(member.keys, 1))
+        used_up = before.max_version if counts_from_1 else 0
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
     announced: dict[int, KeyValue] = {}
     for key in member.keys:

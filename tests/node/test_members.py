@@ -3,6 +3,7 @@
 
 import json
 import re
+from copy import deepcopy
 
 import pytest
 
@@ -153,11 +154,12 @@ def test_deliberately_stale_versions_are_sent_as_they_are():
     assert cluster.answer(Syn(cluster_id="c")).delta[1].version == 3
 
 
-def test_switching_between_prepared_members_sends_each_change():
+@pytest.mark.parametrize("prepare", [lambda member: member, deepcopy], ids=["same", "copy"])
+def test_switching_between_prepared_members_sends_each_change(prepare):
     cluster = Membership("c")
     digest = ()
     for member in [member_with({"a": "up"}), member_with({"a": "down"})] * 2:
-        cluster.members = [member]
+        cluster.members = [prepare(member)]
         answer = cluster.answer(Syn(cluster_id="c", digest=digest))
         assert [op.value for op in answer.delta[1:]] == [member.keys[0].value]
         digest = answer.digest
