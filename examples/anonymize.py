@@ -165,8 +165,9 @@ class Aliases:
             elif name == "delta":
                 fields[name] = tuple(map(self.record, value))
             elif name == "gossip_advertise_addr":
-                ip = self.ip(record.ip)
-                fields[name] = f"[{ip}]:{record.port}" if ":" in ip else f"{ip}:{record.port}"
+                host, _, port = value.rpartition(":")
+                ip = self.ip(host.strip("[]"))
+                fields[name] = f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
             elif isinstance(value, str) and name not in kept:
                 fields[name] = self.text(name, value)
         return type(record)(**fields)

@@ -8,16 +8,30 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
-from typing import Any, TypeAlias, TypeVar, cast
+from typing import Any, TypeAlias, TypeVar, cast, get_args
 
 import msgspec
 from msgspec import structs
 
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeDigest, NodeOp, SetMaxVersionOp
-from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.records.identity import ChitchatId, Identified, id_of
 
 Change: TypeAlias = KeyValueOp | SetMaxVersionOp
 """An operation within a section."""
+
+
+def _types_with(*fields: str) -> frozenset[str]:
+    return frozenset(record.__name__ for record in get_args(Message) if set(fields) <= set(record.__struct_fields__))
+
+
+TYPES_WITH_DELTA = _types_with("delta")
+TYPES_WITH_ID = _types_with(*ChitchatId._fields)
+"""The message types with a node identity outside their digest and delta, should the protocol ever gain one."""
+
+
+def body_id_of(message: Message | None) -> ChitchatId | None:
+    """Return the node identity that a message has outside its digest and delta, if any."""
+    return id_of(cast("Identified", message)) if message is not None and message.type in TYPES_WITH_ID else None
 
 
 def digest_of(message: Message | None) -> tuple[NodeDigest, ...]:
@@ -92,6 +106,8 @@ def identified(part: _Named, node: ChitchatId) -> _Named:
 def with_ids(message: _Message, new: Callable[[ChitchatId], ChitchatId]) -> _Message:
     """Return a copy of the message in which each node identity ``x`` is replaced by ``new(x)``."""
     changes: dict[str, object] = {}
+    if node := body_id_of(message):
+        changes.update(new(node)._asdict())
     if hasattr(message, "digest"):
         changes["digest"] = tuple(identified(entry, new(id_of(entry))) for entry in message.digest)
     if hasattr(message, "delta"):

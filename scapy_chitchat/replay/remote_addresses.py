@@ -21,7 +21,7 @@ from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeO
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
-from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.records.sections import TYPES_WITH_ID, body_id_of, delta_of, digest_of
 from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
 from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
 
@@ -30,8 +30,11 @@ LARGEST_DECODED = 1024 * 1024
 
 
 def named_nodes(message: Message | None) -> list[ChitchatId]:
-    """Return the nodes in the digest and the delta of a message, in their order there; an empty list for None."""
-    return [*map(id_of, digest_of(message)), *(id_of(item) for item in delta_of(message) if type(item) is NodeOp)]
+    """Return the nodes in a message's digest, delta and other fields, in that order; an empty list for None."""
+    nodes = [*map(id_of, digest_of(message)), *(id_of(item) for item in delta_of(message) if type(item) is NodeOp)]
+    if node := body_id_of(message):
+        nodes.append(node)
+    return nodes
 
 
 def any_remote(nodes: Iterable[ChitchatId], reader_address: str = "") -> bool:
@@ -61,11 +64,11 @@ def names_elsewhere(data: bytes, own: str = "") -> bool:
 
 def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     """Return the nodes that the node at ``reader_address`` learns of when it reads a message."""
-    try:  # an outline is much cheaper than decoding, and is enough unless the keys or values may contain hosts
+    try:  # an outline is much cheaper than decoding, but only shows the addresses of digest entries and sections
         parts = outline(data, LARGEST_DECODED)
         in_digest = parts.digest[0].heads if parts.digest else ()
         nodes: Collection[ChitchatId] = [*in_digest, *(subject(section, parts.version) for section in parts.delta)]
-        if not may_have_host(b"".join(parts.delta)):
+        if parts.type not in TYPES_WITH_ID and not may_have_host(b"".join(parts.delta)):
             return HeardNodes(nodes, any_remote(nodes, reader_address))
     except ValueError:  # an unusual message, which a node may accept all the same
         pass
@@ -92,6 +95,8 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     streams = unchecked_streams(data, error)
     if not streams:
         return False
+    if decoded.get("type") in TYPES_WITH_ID:
+        return True  # the identity may come after the point where we gave up
     has_read_digest = "digest" in error._read and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True  # even if it is corrupt: a digest introduces members, and an older libzstd might read it
@@ -117,6 +122,8 @@ def has_remote_address_before(error: DecodeError, reader_address: str = "") -> b
     decoded: dict[str, Any] = error._read | error._left_out
     items = (*decoded.get("digest", ()), *decoded.get("delta", ()))
     addresses = [item.gossip_advertise_addr for item in items if hasattr(item, "gossip_advertise_addr")]
+    if "gossip_advertise_addr" in decoded:
+        addresses.append(decoded["gossip_advertise_addr"])
     return not all(stays_here(address, reader_address) for address in addresses)
 
 

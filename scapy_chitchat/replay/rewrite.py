@@ -24,7 +24,7 @@ from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import identified, joined, sections
+from scapy_chitchat.records.sections import body_id_of, identified, joined, sections
 from scapy_chitchat.replay.generations import NewGenerations
 from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
@@ -261,6 +261,8 @@ class Rewriter:
             changes["version"] = rewriting.version
         if rewriting.cluster_id is not None and hasattr(message, "cluster_id"):
             changes["cluster_id"] = rewriting.cluster_id
+        if node := body_id_of(message):
+            changes.update(self.new_id(node)._asdict())
         if hasattr(message, "digest"):
             changes["digest"] = self._digest(message.digest)
         if hasattr(message, "delta"):

@@ -14,6 +14,7 @@ from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.sections import TYPES_WITH_DELTA
 from scapy_chitchat.replay.tally import REFUSED, kind_of
 from scapy_chitchat.util.text import Patterns
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
@@ -64,7 +65,7 @@ class Selected(NamedTuple):
     @property
     def may_have_keys(self) -> bool:
         """Whether the header is that of a message with a delta, even if the rest cannot be decoded."""
-        return kind_of(self.datagram.data) in ("SynAck", "Ack")
+        return kind_of(self.datagram.data) in TYPES_WITH_DELTA
 
 
 class SkipError(Exception):

@@ -20,6 +20,7 @@ from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
 from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere
+from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED
 from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
@@ -245,6 +246,19 @@ def test_harmless_legacy_frames_that_cramjam_reads_are_let_through(let_through):
 def test_fuzzer_holds_back_a_remote_host_in_a_value_after_a_bomb():
     value = key_value("url", f"http://{REMOTE}:80/", version=8)
     assert names_elsewhere(ack(compress(section(LOCAL)), *bomb(), compress(value)))
+
+
+@pytest.mark.parametrize(
+    ("member_ip", "value_ip", "is_held_back"), [(LOCAL, LOCAL, False), (LOCAL, REMOTE, True), (REMOTE, LOCAL, True)]
+)
+def test_fuzzer_checks_the_addresses_in_a_delta_that_is_too_large_to_print(member_ip, value_ip, is_held_back):
+    # The long node ID would be printed for every operation. The invalid tag keeps the guard from skimming the delta.
+    items = node_op(member_ip, "n" * 5000) + key_value("url", f"http://{value_ip}:80/", version=1)
+    data = ack(compress(items + set_max_version(7) * 1000 + b"\xff"))
+    with pytest.raises(DecodeError, match="the rest was left out"):
+        decode(data, limit=LARGEST_DECODED)
+
+    assert names_elsewhere(data) is is_held_back
 
 
 def test_fuzzer_sends_a_full_datagram_of_harmless_bombs():
