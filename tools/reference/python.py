@@ -68,6 +68,8 @@ def _check_importable(name: Name) -> None:
     try:
         pkgutil.resolve_name(f"{name.module}:{name.name}")
     except (ImportError, AttributeError) as error:
+        if isinstance(error, ModuleNotFoundError) and not str(error.name).startswith("scapy_chitchat"):
+            raise  # an optional library is missing, so tools.regenerate skips the page
         raise OutOfStepError(f"tools/surface/declared.py: {name.path} cannot be imported: {error}") from None
 
 

@@ -109,7 +109,9 @@ def attribute_list(name: Name) -> Iterator[str]:
 def _entry_with_same_attributes(name: Name, shown: list[Attribute]) -> Name | None:
     """Return the entry that already describes several of these attributes: a base class, or an earlier layer."""
     if not issubclass(name.thing, Packet):
-        return next((other for other in SHOWN if other.thing in name.thing.__bases__), None)
+        # Compare the names first, because importing every entry would require optional libraries.
+        bases = {base.__name__: base for base in name.thing.__bases__}
+        return next((other for other in SHOWN if other.name in bases and other.thing is bases[other.name]), None)
     for other in takewhile(lambda other: other != name, SHOWN):
         is_layer = isinstance(other.thing, type) and issubclass(other.thing, Packet)
         if is_layer and len(set(attributes(other)) & set(shown)) > 1:

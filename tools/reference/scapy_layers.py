@@ -28,7 +28,9 @@ def page() -> Iterator[str]:
         body's `digest` is a list of `NodeDigest` layers, and its `delta` is a list of the layers whose names end in
         `Op`. Follow a layer's link to see what its fields mean."""
     )
-    layers = [name for name in SHOWN if inspect.isclass(name.thing) and issubclass(name.thing, Packet)]
+    # All the layers are exported at the top level. Importing the other names would require optional libraries.
+    top_level = [name for name in SHOWN if name.module == "scapy_chitchat"]
+    layers = [name for name in top_level if inspect.isclass(name.thing) and issubclass(name.thing, Packet)]
     yield table(("Layer", "Purpose", "Fields and their defaults", "Filled in for you"), map(_row, layers))
     yield Path(__file__).with_name("scapy_topics.md").read_text("utf-8").strip()
 
