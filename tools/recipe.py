@@ -6,6 +6,8 @@
 The recipes are in tests/recipe. They look like diffs, but have no line numbers, so they keep working when nearby code
 changes. "--- PATH" selects a file, and "@@ COMMENT" starts a hunk, whose old lines must occur exactly once in the file.
 Any text before the first file tells the maintainer what else to do, and is printed at the end.
+
+The recipe's name is added to tests/recipe/applied.txt, which turns off its tests so that you're free to adapt the code.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from typing import TypeAlias
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "tests" / "recipe"
+APPLIED = RECIPES / "applied.txt"
 
 Files: TypeAlias = dict[str, str]
 """The text of each file, by its path in the project."""
@@ -86,6 +89,11 @@ def apply_recipe(folder: Path, recipe: str) -> list[str]:
     return list(files)
 
 
+def applied_names() -> list[str]:
+    """Return the names of the recipes that have been applied to this checkout, and may have been adapted since."""
+    return [line for line in APPLIED.read_text("utf-8").splitlines() if line and not line.startswith("#")]
+
+
 def main() -> int:
     names = sorted(file.stem for file in RECIPES.glob("*.diff"))
     parser = argparse.ArgumentParser(
@@ -101,6 +109,9 @@ def main() -> int:
         return 1
     for path in changed:
         print(f"{path} changed")
+    with APPLIED.open("a", encoding="utf-8", newline="\n") as file:
+        print(recipe.stem, file=file)
+    print(f"Added {recipe.stem} to {APPLIED.relative_to(ROOT)}, so the tests of this recipe will be skipped.")
     print("`git diff` shows the changes. Next, run: python -m tools.regenerate")
     further_steps, _, _ = text.partition("--- ")
     print(further_steps, end="")

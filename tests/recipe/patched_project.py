@@ -17,15 +17,25 @@ from scapy_chitchat.wireshark.c import plugin
 from tests.support import ROOT
 from tests.support.commands import output_of
 from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
-from tools.recipe import RECIPES, apply_recipe, is_applied, read_files
+from tools.recipe import RECIPES, applied_names, apply_recipe, is_applied, read_files
 
 ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "docs", "pyproject.toml", "README.md")
 
 
 def recipe_text(name):
-    """Return the text of a recipe, or for "field" the test data that is written like one."""
+    """Return the text of a recipe, or for "field" the test data that is written like one.
+
+    This skips the test if the recipe is listed in applied.txt, because the code may no longer resemble it.
+    """
+    if name in applied_names():
+        pytest.skip(f"{name}.diff has already been applied to this checkout")
     file_name = "field_in_every_version.txt" if name == "field" else f"{name}.diff"
     return (RECIPES / file_name).read_text("utf-8")
+
+
+def tutorial_adaptation():
+    """Return the changes that docs/extending.md makes after applying message-type.diff, written like a recipe."""
+    return (RECIPES / "leave_with_identity.txt").read_text("utf-8")
 
 
 def is_in_checkout(recipe):

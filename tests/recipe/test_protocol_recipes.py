@@ -19,13 +19,14 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.recipe import inside_copy
-from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied
+from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied, tutorial_adaptation
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, output_of
 from tests.support.dissecting import digest_entry, field_values, info_column, matching_frames
 from tests.support.tsharks import both_dissectors
+from tools.recipe import apply_recipe
 
 pytestmark = pytest.mark.long
 
@@ -213,6 +214,58 @@ def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
     for command in ("timeline", "state"):
         expected = output_of(command, "--json", FIVE_NODES_PCAP).replace('"Delete"', '"Revoked"')
         assert project.output_of(command, "--json", revoked) == expected
+
+
+# --- adapting a recipe ---
+
+ADDRESS_TESTS = "tests/replay/test_declared_addresses.py"
+
+REGENERATE_WITHOUT_PYARROW = """
+import sys
+sys.modules["pyarrow"] = None
+from tools.regenerate import main
+sys.exit(main())
+"""
+
+ADDRESS_IN_FORGET_OP = """\
+--- scapy_chitchat/wire/layers.py
+@@
++        IPVersionField("ip_version", None, version_of="ip", refused_as="bad-ip-version"),
++        AddressField("ip", "127.0.0.1", version_from="ip_version", port="port", joined_as="moved_to"),
++        LEShortField("port", 0),
+     ]
+     field_docs = {"key": "The key."}
+--- scapy_chitchat/records/classes.py
+@@
+     key: str
++    moved_to: str
+     node_id: str | None = None
+"""
+
+
+def test_message_type_adapted_to_carry_an_identity_is_guarded_and_documented_and_breaks_no_recipe(tmp_path):
+    skip_if_applied("message-type")
+    project = PatchedProject(tmp_path, recipe="", also_copy=["examples"])
+    project.python("-m", "tools.recipe", "message-type")
+    apply_recipe(project.folder, tutorial_adaptation())
+
+    project.python("-c", REGENERATE_WITHOUT_PYARROW, "codec", "scapy.md", "python.md", "python-advanced.md")
+    results = project.python("-m", "pytest", "-rp", ADDRESS_TESTS, "tests/recipe/test_recipe_files.py")
+
+    assert re.search(r"PASSED .*ChitchatLeave\.ip", results)
+    for page in ("scapy.md", "python.md"):
+        assert "ChitchatLeave" in (project.folder / "docs/reference" / page).read_text("utf-8")
+
+
+def test_operation_adapted_to_carry_an_address_fails_tests_that_say_what_to_change(tmp_path):
+    project = PatchedProject(tmp_path, recipe_text("operation"), also_copy=["examples"])
+    apply_recipe(project.folder, ADDRESS_IN_FORGET_OP)
+    project.python("-m", "tools.regenerate", "codec")
+
+    results = project.python("-m", "pytest", "--tb=line", ADDRESS_TESTS, exit_codes=(1,))
+
+    for function in ("named_nodes", "heard_nodes", "has_remote_address_before", "Rewriter.rewrite", "Aliases.record"):
+        assert f"Handle ForgetOp.ip in {function}" in results
 
 
 # --- a new protocol version ---

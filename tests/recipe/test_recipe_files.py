@@ -8,16 +8,19 @@ import re
 
 import pytest
 
-from tests.recipe.patched_project import is_in_checkout, recipe_text
+from tests.recipe.patched_project import is_in_checkout, recipe_text, tutorial_adaptation
 from tests.support import ROOT
-from tools.recipe import RECIPES, RecipeError, apply_recipe, is_applied, patched, read_files
+from tools.recipe import RECIPES, RecipeError, applied_names, apply_recipe, is_applied, patched, read_files
 
 RECIPE_NAMES = sorted(path.stem for path in RECIPES.glob("*.diff"))
 
 
 def with_recipe(files, recipe):
     """Apply a recipe in memory, unless a maintainer has already applied it to this checkout."""
-    return files if is_in_checkout(recipe) else patched(files, recipe)
+    try:
+        return files if is_in_checkout(recipe) else patched(files, recipe)
+    except RecipeError as error:
+        pytest.fail(f"{error}\nUpdate the recipe. If you have followed it by hand, add it to tests/recipe/applied.txt.")
 
 
 @pytest.mark.parametrize("name", [*RECIPE_NAMES, "field"])
@@ -29,7 +32,7 @@ def test_recipe_applies_to_the_current_code(name):
 @pytest.mark.parametrize("first_name", RECIPE_NAMES)
 def test_every_other_recipe_still_applies_after_a_recipe(first_name):
     first = recipe_text(first_name)
-    for second in (recipe_text(name) for name in RECIPE_NAMES if name != first_name):
+    for second in (recipe_text(name) for name in RECIPE_NAMES if name not in (first_name, *applied_names())):
         files = read_files(ROOT, first) | read_files(ROOT, second)
 
         files = with_recipe(with_recipe(files, first), second)
@@ -38,11 +41,10 @@ def test_every_other_recipe_still_applies_after_a_recipe(first_name):
         assert is_applied(files, second)
 
 
-def test_extending_page_quotes_every_line_that_the_problem_recipe_adds_to_the_package():
+def test_extending_page_quotes_every_line_that_its_tested_example_adds():
     page = (ROOT / "docs" / "extending.md").read_text("utf-8")
     quoted = set("".join(re.findall(r"(?ms)^```diff\n(.*?)^```$", page)).splitlines())
-    changes_to_package, _, _ = recipe_text("problem").partition("--- docs/")
-    recipe = set(changes_to_package.splitlines())
+    recipe = set(tutorial_adaptation().splitlines())
     added = {line for line in recipe if line.startswith("+") and line != "+"}
 
     assert quoted - recipe == set()
