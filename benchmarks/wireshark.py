@@ -6,7 +6,7 @@
 By default, we use three captures: real Quickwit traffic, synthetic traffic in which every digest and delta is
 compressed, and DNS and TCP packets without any chitchat. When filtering by key, we also measure ``read --key``, and
 when printing every field, ``read -v``. The programs being compared run at the same time on the same core, so that any
-background load affects them equally.
+background load affects them equally. "No analysis" means that ``chitchat.analyze_conversations`` is off.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from tests.support.tsharks import LUA_DISSECTOR, Tshark
 USE_CASES = {"list": [], "filter": [], "filter -2": ["-2"], "-V": ["-V"]}
 """The ways in which we run tshark, and their options. The two "filter" cases also get a display filter."""
 QUICKWIT_KEY = "readiness"
-QUICKWIT_REPETITIONS = 20
+QUICKWIT_REPETITIONS = 14  # about 40,000 messages
 SYNTHETIC_KEY = f"indexer.task:{3:026}"
 SYNTHETIC_NODES = 30
 SYNTHETIC_MESSAGES = 20_000
@@ -93,6 +93,7 @@ def commands_to_compare(tshark: Tshark, scripts: list[Path], scenario: Scenario,
     for script in scripts:
         name = "Lua" if script == LUA_DISSECTOR else str(script)
         commands[name] = tshark_command(tshark, tshark.dissector(script), key_filter)
+    commands["Lua, no analysis"] = [*commands["Lua"], "-o", "chitchat.analyze_conversations:FALSE"]
     with suppress(CannotBuildError):  # skip the C plugin if we can't build it here
         built_for(tshark.command_prefix())
         commands["C"] = tshark_command(replace(tshark, in_c=True), [], key_filter)

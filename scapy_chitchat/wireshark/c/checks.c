@@ -173,7 +173,8 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     const identity_t identity = { entry->node_id, entry->generation_id, entry->ip, entry->port };
-    note_entry(message, entry, &identity);
+    if (analyze_conversations)
+        note_entry(message, entry, &identity);
     if (!checks->identities)
         checks->identities = wmem_array_new(message->pinfo->pool, sizeof identity);
 
@@ -228,6 +229,8 @@ static bool classify_reset(const message_t *message, const identity_t *identity,
 static void check_reset(reader_t *reader, unsigned start, const identity_t *identity, uint64_t gc_version)
 {
     message_t *message = reader->message;
+    if (!analyze_conversations) /* it takes earlier messages to rule out an idle reset */
+        return;
     const bool is_idle = classify_reset(message, identity, gc_version);
     if (is_idle)
         return;

@@ -343,12 +343,28 @@ static void show_info(const message_t *message, const text_t *from, const text_t
     }
 }
 
+/* With the analyze_conversations preference off, all we know about the nodes is their addresses. */
+static void show_unanalyzed(message_t *message)
+{
+    packet_info *pinfo = message->pinfo;
+    speaker_t *from = speaker_of(&pinfo->src, pinfo->srcport);
+    speaker_t *to = speaker_of(&pinfo->dst, pinfo->destport);
+    if (message->exchange)
+        show_ends(message, message->exchange, from, to);
+    if (message->is_visible)
+        proto_item_append_text(message->exchange, ": %s → %s [conversation analysis is off]",
+                               address_and_port(message, from), address_and_port(message, to));
+    if (message->values.type == TYPE_BAD_CLUSTER)
+        report_rejection(message, &(sighting_t){ .from = from, .to = to });
+}
+
 static void describe_message(message_t *message)
 {
     packet_info *pinfo = message->pinfo;
     const bool is_quoted_by_icmp = pinfo->flags.in_error_pkt;
+    const bool is_in_handshake = has_header(message) && !is_quoted_by_icmp;
     const sighting_t *sighting = NULL;
-    if (has_header(message) && !is_quoted_by_icmp)
+    if (is_in_handshake && analyze_conversations)
         sighting = sighting_for(message);
 
     const text_t *from = NULL;
@@ -360,6 +376,8 @@ static void describe_message(message_t *message)
         if (message->exchange)
             show_exchange(message, sighting, original);
         report_events(message, sighting, original);
+    } else if (is_in_handshake && !analyze_conversations) {
+        show_unanalyzed(message);
     } else if (message->root && !is_quoted_by_icmp) {
         const speaker_t *source = speaker_of(&pinfo->src, pinfo->srcport);
         const speaker_t *destination = speaker_of(&pinfo->dst, pinfo->destport);

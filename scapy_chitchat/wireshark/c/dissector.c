@@ -101,6 +101,9 @@ static void register_preferences(void)
                                    &stream_limit);
     prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10,
                                    &late_after_ms);
+    prefs_register_bool_preference(preferences, "analyze_conversations", "Analyze conversations",
+                                   "Identify senders and receivers, match requests with responses, and find restarts "
+                                   "and resets. Turn this off for speed", &analyze_conversations);
 }
 
 /* Runs before each first pass. It registers the ports again because Wireshark doesn't notify us when switching profiles

@@ -26,6 +26,8 @@ static const struct {
 #define TYPE_SYN_ACK @SYN_ACK@
 #define TYPE_BAD_CLUSTER @BAD_CLUSTER@
 
+static ws_bool_t analyze_conversations = true; /* a preference */
+
 static const unit_name_string BYTES_UNIT = { " byte", " bytes" };
 
 /* The names of enumerated values. */

@@ -28,6 +28,7 @@ local EXCHANGE_FIELDS = { -- keys of F
   "exchange", "exchange_id", "cluster", "src_node", "dst_node", "src", "dst", "response_in", "response_to", "response_time",
   "copy_of",
 }
+local ENDPOINT_FIELDS = { "src", "dst" }
 
 -- Returns the cluster ID of a message's handshake, or nil. Only Syns carry one, so we take it from the initiator.
 local function cluster_of(sighting)
@@ -223,4 +224,18 @@ local function show_endpoints_only(message)
   end
 end
 
-return { cluster_of = cluster_of, show = show, show_endpoints_only = show_endpoints_only }
+-- Takes the place of show() when the `analyze_conversations` preference is off, so all we know about the nodes is their addresses.
+local function show_unanalyzed(message)
+  if message.exchange and Cache.wanted(message, ENDPOINT_FIELDS) then
+    local from, to = add_endpoints(message, message.exchange, Addresses.speakers_of(message.pinfo))
+    if message.visible then
+      set_text(message.exchange, format("Exchange: %s → %s [conversation analysis is off]", from, to))
+    end
+  end
+  if message.values.type == BAD_CLUSTER then
+    local from, to = Addresses.speakers_of(message.pinfo)
+    report_bad_cluster(message, message.exchange, { from = from, to = to })
+  end
+end
+
+return { cluster_of = cluster_of, show = show, show_endpoints_only = show_endpoints_only, show_unanalyzed = show_unanalyzed }

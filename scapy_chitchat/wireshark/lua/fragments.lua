@@ -7,7 +7,7 @@
 -- untouched, we only register the postdissector once we have seen a message.
 
 local Addresses, Constants, Layers = require("addresses"), require("constants"), require("layers")
-local Pairing, Values = require("pairing"), require("values")
+local Pairing, Protocol, Values = require("pairing"), require("protocol"), require("values")
 local HEADER_SIZE, MAGIC = Constants.HEADER_SIZE, Layers.MAGIC
 local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
@@ -42,7 +42,7 @@ function FRAGMENTS.dissector(tvb, pinfo)
   if message_frame then
     Pairing.end_frame(message_frame)
     message_frame = nil
-  elseif not pinfo.visited then
+  elseif Protocol.PREFS.analyze_conversations and not pinfo.visited then
     Pairing.end_frame(pinfo.number)
     look_for_fragment(tvb, pinfo)
   end

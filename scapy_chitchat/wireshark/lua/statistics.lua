@@ -7,6 +7,8 @@
 --   fields        the fields that it reads, as filter names without "chitchat."
 --   by_node       true if it can be limited to one node, as in `-z chitchat,keys=alice`
 --   button        optional: the label of a display filter (Constants.FILTERS) that its window has a button for
+--   missing       optional: what it can't show when the `analyze_conversations` preference is off
+--   all_missing   true if that leaves nothing to show
 --   start(node)   returns a fresh *collector*
 --
 -- A collector has up to three members:
@@ -82,7 +84,7 @@ end
 
 -- Messages ----------------------------------------------------------------------------------------------------------------
 
-local messages = { name = "messages", title = "Messages and bytes", fields = { "type", "version" } }
+local messages = { name = "messages", title = "Messages and bytes", fields = { "type", "version" }, missing = "node names" }
 
 local MESSAGE_COLUMNS = { "Count", "Bytes", "Average", "Max" }
 
@@ -132,6 +134,7 @@ end
 
 local answers = {
   name = "answers", title = "Answers and response times", fields = { "type" }, by_node = true, button = "Unanswered",
+  missing = "answers and response times", all_missing = true,
 }
 
 local OUTCOME_COLUMNS = { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" }
@@ -381,7 +384,10 @@ end
 
 -- Resets ------------------------------------------------------------------------------------------------------------------
 
-local resets = { name = "resets", title = "Resets", fields = { "finding", "finding.node" }, by_node = true, button = "Resets" }
+local resets = {
+  name = "resets", title = "Resets", fields = { "finding", "finding.node" }, by_node = true, button = "Resets",
+  missing = "resets", all_missing = true,
+}
 
 local function render_resets(write, entries)
   local rows = rows_by_node(entries)
@@ -416,12 +422,13 @@ end
 
 local findings = {
   name = "findings", title = "Findings by node", fields = { "type", "finding", "finding.node" }, button = "Findings",
+  missing = "late or missing responses, restarts, resets, shared node IDs,\nand the names of senders and receivers",
 }
 
 local SEVERITY_ORDER = { Error = 1, Warning = 2, Note = 3 }
 
 -- Later frames can change these findings or the names of their nodes. So we ignore them as they go by, and work them out from
--- the sightings at the end.
+-- the sightings at the end. Without conversation analysis there are no sightings, and "bad-cluster" is final as it is.
 local IS_VERDICT = {
   ["no-response"] = true, ["destination-silent"] = true, ["late-response"] = true, ["not-yet-seen"] = true,
   ["response-not-captured"] = true, ["bad-cluster"] = true,
@@ -503,13 +510,13 @@ function findings.start()
     packet.findings[#packet.findings].node = field_value(packet, "finding.node")
   end
   local function on_packet(packet)
+    local sighting = Sightings.get(packet.frame)
     for _, finding in ipairs(packet.findings or {}) do
-      if not IS_VERDICT[finding.code] then
+      if not (sighting and IS_VERDICT[finding.code]) then
         local subject = finding.node and { node = finding.node } or { from = packet.from, to = packet.to }
         insert(entries, finding_entry(finding.code, packet.frame, subject))
       end
     end
-    local sighting = Sightings.get(packet.frame)
     if sighting then
       insert(sightings, sighting)
     end

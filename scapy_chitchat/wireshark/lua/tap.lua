@@ -16,6 +16,7 @@ local Tables = require("tables")
 local format, match, concat = string.format, string.match, table.concat
 
 local UDP_HEADER_SIZE = 8
+local MISSING_NOTICE = "Not shown: %s.\nTo see them, turn on the chitchat.analyze_conversations preference.\n\n"
 
 -- Maps "chitchat.type" to "type", for every field that some statistic reads.
 local SHORT_NAMES = { chitchat = "chitchat", ["udp.length"] = "udp.length" }
@@ -65,6 +66,14 @@ local function feed(collector, pinfo, node)
   end
 end
 
+local function render(statistic, collector, write)
+  if Protocol.PREFS.analyze_conversations or not statistic.missing then
+    return collector.render(write)
+  end
+  local notice = format(MISSING_NOTICE, statistic.missing)
+  return statistic.all_missing and notice or notice .. collector.render(write)
+end
+
 -- Starts collecting a statistic, and returns the tap. `write` formats a table (tables.lua), and `show` is called with the text
 -- whenever it has changed. Raises an error if the filter is invalid.
 local function start_tap(statistic, node, user_filter, write, show)
@@ -85,7 +94,7 @@ local function start_tap(statistic, node, user_filter, write, show)
   function tap.draw()
     if has_changed then
       has_changed = false
-      show(collector.render(write))
+      show(render(statistic, collector, write))
     end
   end
   return tap
