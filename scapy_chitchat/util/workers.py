@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager
 from multiprocessing import get_context
-from multiprocessing.connection import Connection
+from multiprocessing.connection import Connection, wait
 from queue import SimpleQueue
 from types import ModuleType, TracebackType
 from typing import Any, TypeVar
@@ -43,10 +43,13 @@ class Worker:
         with without_interrupts(), _without_main():
             self._process.start()
         theirs.close()
+        self._has_started = False
 
     def ask(self, method: str, *arguments: object) -> Any:
         """Call a method of the worker's object. Return its result, or raise its exception, or WorkerDied."""
         try:
+            if not self._has_started:
+                self._wait_for_start()
             _send(self._pipe, (method, arguments))
             result, error = self._pipe.recv()
         except (EOFError, OSError):
@@ -55,6 +58,13 @@ class Worker:
         if error is not None:
             raise error
         return result
+
+    def _wait_for_start(self) -> None:
+        # On Windows, we hold the worker's end of the pipe until it takes it, so an earlier death wouldn't close it.
+        if self._pipe not in wait([self._pipe, self._process.sentinel]):
+            raise EOFError
+        self._pipe.recv()
+        self._has_started = True
 
     def end(self) -> None:
         """Kill the worker process, even during its work."""
@@ -92,6 +102,7 @@ def _send(pipe: Connection, message: object) -> None:
 def _serve(pipe: Connection, make: Callable[..., object], arguments: tuple[object, ...]) -> None:
     """Run a worker process: create its object, and call the methods that are asked for, until the pipe is closed."""
     try:
+        _send(pipe, "started")
         served = make(*arguments)
         while True:
             _send(pipe, _answer(served, *pipe.recv()))

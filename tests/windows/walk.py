@@ -17,8 +17,11 @@ import shutil
 import signal
 import struct
 import subprocess
+import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
+from threading import Thread
 
 import pytest
 from pip._vendor.distlib.scripts import ScriptMaker
@@ -36,6 +39,7 @@ NODE = "127.0.0.1:17280"
 EXPENDABLE_NODE = "127.0.0.1:17281"
 """The fuzzer crashes this one."""
 THREE_NODES_MESSAGES = 564
+HANG_SECONDS = 90
 
 
 @pytest.fixture(autouse=True)
@@ -57,6 +61,18 @@ def run_in_cmd(line: str, exit_code: int = 0) -> str:
 
 def start(arguments: str, stdin=None, stdout=subprocess.PIPE) -> subprocess.Popen[bytes]:
     return subprocess.Popen(f"scapy-chitchat {arguments}", stdin=stdin, stdout=stdout, stderr=subprocess.PIPE)
+
+
+def assert_finishes(wait: Callable[[], object], process: subprocess.Popen[bytes]) -> None:
+    """Fail with a list of the live processes if ``wait`` hangs. pytest's own timeout would end the whole run."""
+    thread = Thread(target=wait, daemon=True)
+    thread.start()
+    thread.join(HANG_SECONDS)
+    if thread.is_alive():
+        culprit = f"the command (PID {process.pid})" if process.poll() is None else "a worker of the command"
+        alive = subprocess.run("tasklist", capture_output=True, text=True, timeout=20).stdout
+        process.kill()
+        pytest.fail(f"{culprit} is still alive: {process.args}\npytest has PID {os.getpid()}\n{alive}")
 
 
 def press_ctrl_c(process: subprocess.Popen[bytes]) -> str:
@@ -125,11 +141,26 @@ def test_redirected_output_is_utf8_with_unix_line_endings() -> None:
 
 @pytest.mark.parametrize("command", ["read", "read -w -", "read --jobs 2", "timeline --json"])
 def test_closing_the_output_pipe_early_is_not_an_error(command: str) -> None:
-    with start(f'{command} "my files\\killed.pcap.gz"') as process:
-        process.stdout.read(10)
-        process.stdout.close()
-        assert b"scapy-chitchat: Inv" not in process.stderr.read()  # Windows reports this as "Invalid argument"
-        assert process.wait() == 0
+    process = start(f'{command} "my files\\killed.pcap.gz"')
+    output = []
+
+    def read_a_little() -> None:
+        with process:
+            output.append(process.stdout.read(10))
+            process.stdout.close()
+            output.append(process.stderr.read())  # this also waits for any workers, which share the pipe
+
+    assert_finishes(read_a_little, process)
+    first_bytes, errors = output
+    assert (len(first_bytes), process.returncode) == (10, 0)
+    assert b"scapy-chitchat: Inv" not in errors  # Windows reports this as "Invalid argument"
+
+
+def test_asking_a_worker_that_was_killed_while_starting_does_not_hang() -> None:
+    script = "from scapy_chitchat.util.workers import Worker; worker = Worker(dict); worker.end(); worker.ask('copy')"
+    process = subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE)
+    assert_finishes(process.wait, process)
+    assert b"WorkerDied" in process.communicate()[1]
 
 
 def test_export_force_replaces_earlier_tables_unless_one_is_open() -> None:
