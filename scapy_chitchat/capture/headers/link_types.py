@@ -32,6 +32,7 @@ from scapy_chitchat.capture.headers.ethertypes import (
     u16,
     unknown,
 )
+from scapy_chitchat.capture.headers.ip_udp import IP_ETHERTYPES
 
 USUAL_HEADERS = {1: (12, 14), 113: (14, 16), 276: (0, 20)}
 """(offset of the EtherType, header size) for Ethernet and Linux cooked captures. Fast paths use it to skip LINKS."""
@@ -390,6 +391,8 @@ def link_header(linktype: int, data: bytes) -> bytes:
     """
     if linktype != ETHERNET:
         return b""
+    if data[12:14] in IP_ETHERTYPES:  # a shortcut, because replay calls this for every message
+        return data[:14]
     try:
         offset = ip_offset(linktype, data)
     except IndexError:
