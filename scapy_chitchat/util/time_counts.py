@@ -28,6 +28,7 @@ class TimeCounts:
 
     def between(self, since: float, until: float) -> int:
         """Return how many occurrences may have been in a period."""
-        since, until = since - self.slack, until + self.slack
-        forgotten = self._forgotten if since <= self._forgotten_until else 0
-        return forgotten + sum(count for time, count in self._counts.items() if since <= time <= until)
+        after = since - self.slack - 10**9  # the recorded times are rounded down to the second
+        until += self.slack
+        forgotten = self._forgotten if after < self._forgotten_until else 0
+        return forgotten + sum(count for time, count in self._counts.items() if after < time <= until)

@@ -126,8 +126,8 @@ FLOODS = {
 
 @pytest.fixture
 def small_tally(monkeypatch):
-    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_BYTES", 1_000_000, raising=False)
-    monkeypatch.setattr("scapy_chitchat.metrics.tally._BYTES_BETWEEN_CHECKS", 100_000, raising=False)
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_BYTES", 1_000_000)
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._BYTES_BETWEEN_CHECKS", 100_000)
     script = ScriptedTally()
     script.syn(A, B, {A: Entry(heartbeat=2)})
     return script
@@ -140,6 +140,15 @@ def test_flood_of_long_strings_restarts_the_engine(small_tally, flood):
     assert small_tally.tally.begun_anew == 1
 
 
+def test_memory_limit_still_holds_after_several_restarts(small_tally):
+    peak = 0
+    for number in range(1, 300):
+        FLOODS["names"](small_tally, number)
+        peak = max(peak, small_tally.tally.cluster.bytes_held())
+    assert small_tally.tally.begun_anew >= 5
+    assert peak < 1_200_000
+
+
 def test_large_value_that_is_sent_many_times_only_counts_once(small_tally):
     for _ in range(50):
         FLOODS["values"](small_tally, 1)
@@ -147,7 +156,7 @@ def test_large_value_that_is_sent_many_times_only_counts_once(small_tally):
 
 
 def test_flood_of_cluster_ids_restarts_the_engine(check_every_10_messages, monkeypatch):
-    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_CLUSTERS", 25, raising=False)
+    monkeypatch.setattr("scapy_chitchat.metrics.tally._MAX_CLUSTERS", 25)
     script = ScriptedTally()
     for number in range(40):
         script.syn(A, B, {}, f"made-up-{number}")

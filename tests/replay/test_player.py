@@ -205,3 +205,10 @@ def test_stall_is_reported_as_delay_and_causes_no_burst(syns_at, channel, clock,
     channel.wait = lambda pause: clock.sleep(pause + next(stalls, 0))
     tally = play(syns_at(*range(7), pace=pace), channel, seconds=seconds)
     assert (channel.send_times, tally.late) == (expected_times, stall)
+
+
+def test_jitter_after_a_stall_does_not_lower_the_rate(syns_at, channel, clock):
+    stalls = iter([10])
+    channel.wait = lambda pause: clock.sleep(pause + next(stalls, 0.125))
+    play(syns_at(*range(6), pace=Pace(rate=1)), channel)
+    assert channel.send_times == [0, 11, 12.125, 13.125, 14.125, 15.125]

@@ -54,6 +54,12 @@ def test_harmless_json_escapes_invisible_characters(invisible):
     assert json.loads(escaped) == text
 
 
+@pytest.mark.parametrize("offset", range(3))
+def test_harmless_json_keeps_long_japanese_text_whole(offset):
+    encoded = msgspec.json.encode("x" * offset + "日" * 30_000)
+    assert harmless_json(encoded) == encoded
+
+
 def test_harmless_json_escapes_delete_in_otherwise_plain_ascii():
     assert harmless_json(b'"a\x7f"') == rb'"a\u007f"'
 
