@@ -52,6 +52,10 @@ class KeyValue(msgspec.Struct, dict=True):
     status: str = "Set"
     """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Make deep copies and pickles remember whether we assigned the version."""
+        return *super().__reduce__(), vars(self) or None
+
 
 class Member(msgspec.Struct, MemberIdentity, dict=True):
     """A cluster member and its keys.
@@ -119,11 +123,7 @@ def _announce(member: Member, before: _Announced | None) -> _Announced:
     if before is None:
         initial = vars(member).get("_initial_max", member.max_version)
         before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial})
-    used_up = member.last_gc_version  # a removal takes up a version too
-    if member is not before.member:
-        # A copy doesn't remember which versions we assigned, but we always count from 1.
-        counts_from_1 = all(key.version == number for number, key in enumerate(member.keys, 1))
-        used_up = before.max_version if counts_from_1 else 0
+    used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
     announced: dict[int, KeyValue] = {}
     for key in member.keys:

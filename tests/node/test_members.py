@@ -146,12 +146,13 @@ def test_key_with_the_version_that_a_removal_used_up_is_still_sent():
     assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta[1:]] == ["c"]
 
 
-def test_deliberately_stale_versions_are_sent_as_they_are():
+@pytest.mark.parametrize("stale", [1, 3])
+def test_deliberately_stale_versions_are_sent_as_they_are(stale):
     cluster = Membership("c", [member_with([KeyValue("a", "new", version=9)])])
     cluster.members[0].max_version = 8
     assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
-    cluster.members[0] = member_with([KeyValue("a", "old", version=3)])
-    assert cluster.answer(Syn(cluster_id="c")).delta[1].version == 3
+    cluster.members[0] = member_with([KeyValue("a", "old", version=stale)])
+    assert cluster.answer(Syn(cluster_id="c")).delta[1].version == stale
 
 
 @pytest.mark.parametrize("prepare", [lambda member: member, deepcopy], ids=["same", "copy"])
