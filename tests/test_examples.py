@@ -88,13 +88,16 @@ def test_unwrap_decrypts_a_sealed_capture(sealed_capture, jobs):
 
 
 def test_sealed_capture_has_no_readable_messages_without_unwrap(sealed_capture):
-    assert run(*READ, sealed_capture).stdout == ""
+    result = run(*READ, sealed_capture)
+    assert result.stdout == ""
+    assert "no chitchat messages" in result.stderr
 
 
 def test_sealed_capture_has_no_readable_messages_with_the_wrong_key(sealed_capture):
     result = run_process(*COMMAND, *READ, "--unwrap", "sealed:opened", sealed_capture, GOSSIP_KEY=WRONG_KEY)
     assert result.stdout == ""
     assert "Traceback" not in result.stderr
+    assert "no chitchat messages" in result.stderr
 
 
 # --- cluster.sh ---

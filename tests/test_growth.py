@@ -152,7 +152,9 @@ def test_work_of_every_command_grows_linearly_with_message_size(shape, tmp_path)
     for reader in ALL_READERS:
         if reader in (REPORT, STATE_TABLES) and shape in NOTHING_NEW_TO_DRAW:
             continue
-        assert_linear(count_executed_lines(reader, small), count_executed_lines(reader, large))
+        with_few, with_many = count_executed_lines(reader, small), count_executed_lines(reader, large)
+        assert reader is dissect_with_scapy or any("datagrams.py" in line for line in with_many), "nothing was read"
+        assert_linear(with_few, with_many)
 
 
 @pytest.mark.long

@@ -51,6 +51,7 @@ def test_read_messages_splits_gro_frames_into_messages(path):
 def test_gro_frames_saved_by_read_give_the_same_messages_again(path, tmp_path):
     saved = tmp_path / "saved.pcapng"
     expected = run("read", path, "-w", saved).stdout
+    assert " > " in expected
     assert run("read", saved).stdout == expected
     assert run("read", "--jobs", "2", "--dedup", saved).stdout == expected
 

@@ -13,6 +13,7 @@ from unittest.mock import Mock, patch
 
 import pytest
 
+from scapy_chitchat.capture import DatagramReader
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net import host_patterns
 from scapy_chitchat.watch import rows
@@ -37,7 +38,9 @@ def _in_empty_folder(tmp_path, monkeypatch):
 def run(line, capture):
     """Run a command, and return how many bytes it has printed and written."""
     limit = [] if line.startswith("fuzz") else ["--stream-limit", 1]
-    result = commands.run(*line.split(), capture, *limit, append_to=Path("out.txt"))
+    with patch.object(DatagramReader, "finish", autospec=True, side_effect=DatagramReader.finish) as finish:
+        result = commands.run(*line.split(), capture, *limit, append_to=Path("out.txt"))
+    assert any(call.args[0].counters.datagrams for call in finish.call_args_list), "the capture wasn't read to its end"
     assert result.returncode in (0, 1, 3), result.stderr
     files = [file for file in Path().rglob("*") if file.is_file() and file.suffix != ".pcap"]
     size = sum(file.stat().st_size for file in files)
@@ -51,7 +54,7 @@ def run(line, capture):
 def output_and_memory(line, sizes):
     capture = write_capture(Path("in.pcap"), sizes)
     if line.startswith(("state", "follow")) and "--json" not in line:
-        return run(line, capture), 0  # tracing Rich is very slow, and these hold little more than what they print
+        return run(line, capture), None  # tracing Rich is very slow, so only the JSON forms have their memory checked
     tracemalloc.start()
     try:
         return run(line, capture), tracemalloc.get_traced_memory()[1]
@@ -67,10 +70,12 @@ def with_quick_ones(*quick):
 def test_long_string_is_not_multiplied_by_the_number_of_items(line):
     run(line, write_capture(Path("in.pcap"), Sizes()))  # imports what the command needs
     usual_output, usual_memory = output_and_memory(line, MANY_ITEMS)
+    assert usual_output > 0 or line == "diagnose --json"
     for string in LENGTHS:
-        with patch("scapy_chitchat.export.formats._PIECE_BYTES", 1 << 19, create=True):
+        with patch("scapy_chitchat.export.formats._PIECE_BYTES", 1 << 19):
             output, memory = output_and_memory(line, MANY_ITEMS._replace(**{string: LENGTH}))
-        assert memory - usual_memory < PRODUCT * 0.8, string
+        if memory is not None:
+            assert memory - usual_memory < PRODUCT * 0.8, string
         # Each event has the full names of its observer and its cluster, as docs/reference/limits.md says.
         repeats_it = string in ("sender_name", "cluster_id") and line.startswith(
             ("timeline", "export", "follow * --json")
@@ -104,7 +109,7 @@ def test_work_grows_linearly_with_all_counts_at_once(line):
 
 def test_export_does_not_repeat_a_long_cluster_id_for_every_operation_of_an_ack():
     capture = write_capture(Path("in.pcap"), Sizes(cluster_id=LENGTH, findings=COUNT))
-    assert run("export --jobs 1 -o out --csv --tables operations", capture) < PRODUCT / 10
+    assert 0 < run("export --jobs 1 -o out --csv --tables operations", capture) < PRODUCT / 10
 
 
 def test_state_does_not_list_many_keys_again_for_each_observer():
@@ -112,7 +117,7 @@ def test_state_does_not_list_many_keys_again_for_each_observer():
         return count_calls(run, "state", write_capture(Path("in.pcap"), Sizes(keys=1100, observers=observers)))
 
     with patch("scapy_chitchat.cli.commands.state._print_clusters"):
-        assert calls(observers=40) - calls(observers=20) < 20 * 1100
+        assert 0 < calls(observers=40) - calls(observers=20) < 20 * 1100
 
 
 # --- what the strings contain ---

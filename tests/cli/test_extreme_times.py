@@ -131,6 +131,7 @@ def test_command_ends_with_a_documented_exit_code(command, extreme_capture, tmp_
         result = run(*command.split(), *arguments.split(), extreme_capture)
         assert result.returncode in (0, 1, 3), arguments
         assert "Traceback" not in result.stderr
+        assert result.stdout or result.stderr or (tmp_path / "out").exists(), "it gave neither a result nor a reason"
 
 
 @pytest.mark.long

@@ -196,6 +196,7 @@ FLAGS_WITHOUT_EFFECT_ON_TEXT = {
     *("--list-interfaces", "--any-port", "--tunnels", "--no-promiscuous-mode", "-n", "-l", "-U"),
     *("--dedup", "--as-given", "--allow-remote", "--force", "--trust", "--as-captured", "--coverage"),
     *("--utc", "--local"),
+    *("--topspeed", "--preload-pcap", "--quiet"),
 }
 FIELDS = "cluster_id,digest.node_id,delta.node_id,delta.key,delta.value"
 NEEDED_WITH = {
@@ -276,6 +277,7 @@ def test_text_from_the_wire_stays_text(command, options, hostile_capture, reques
 
     output = RUNNERS[command](hostile_capture, options, request)
 
+    assert output.strip() or any(tmp_path.iterdir()), "it neither printed nor wrote anything"
     assert "Traceback" not in output
     assert_is_plain_text(output, command, allowed="\t" if "--fields" in options else "")
     for path in tmp_path.rglob("*"):

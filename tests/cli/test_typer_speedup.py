@@ -18,8 +18,9 @@ CAPTURE = PCAPS / "v0-bad-cluster.pcap"
 @pytest.mark.parametrize("command", ["read", "diagnose"])
 def test_command_does_not_import_pydantic(command):
     arguments = [sys.executable, "-X", "importtime", "-m", "scapy_chitchat", command, CAPTURE]
-    log = subprocess.run(arguments, capture_output=True, text=True).stderr
-    imported = {line.rpartition("|")[2].strip() for line in log.splitlines()}
+    result = subprocess.run(arguments, capture_output=True, text=True)
+    assert "cluster" in result.stdout
+    imported = {line.rpartition("|")[2].strip() for line in result.stderr.splitlines()}
     assert "typer" in imported
     assert "pydantic" not in imported, f"commands start slowly with typer {typer.__version__}: update typer_speedup.py"
 
@@ -35,6 +36,7 @@ def test_command_does_not_import_pydantic(command):
 )
 def test_command_gives_the_same_result_without_the_speedup(arguments, monkeypatch):
     with_speedup = run(*arguments)
+    assert "Syn" in with_speedup.stdout or with_speedup.returncode == 2
     monkeypatch.setattr(typer_app, "skip_conversion", lambda parameter: None)
     assert run(*arguments) == with_speedup
 

@@ -58,7 +58,7 @@ REPORT_ITEM = re.compile(r'<li class="(\w+)"><b>\w+</b> (.*?)</span>\s*<details>
 
 def report_items(path):
     page = run("report", path, "-o", "-").stdout
-    _, _, cluster_sections = page.partition('<section class="cluster"')
+    _, cluster_sections = page.split('<section class="cluster"', 1)
     return [ReportItem(*map(html.unescape, groups)) for groups in REPORT_ITEM.findall(cluster_sections)]
 
 

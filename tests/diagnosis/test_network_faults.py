@@ -58,6 +58,8 @@ def check_diagnosis(name, expected_entries, *, exit_code):
 @pytest.mark.parametrize("name", HEALTHY)
 def test_routine_changes_get_at_most_a_note_and_exit_0(name):
     check_diagnosis(name, HEALTHY[name], exit_code=0)
+    if not HEALTHY[name]:  # then the JSON is empty, which doesn't show that the capture was read
+        assert "No problem found" in run("diagnose", FOLDER / f"{name}.pcap.xz").stdout
 
 
 @pytest.mark.parametrize("name", FAULTY)

@@ -225,7 +225,7 @@ def diagnose_sample(name):
 def test_healthy_quickwit_exits_0_with_at_most_20_lines(name):
     exit_code, lines = diagnose_sample(name)
     assert exit_code == 0
-    assert len(lines) <= 20
+    assert 0 < len(lines) <= 20
     assert "became NOT_READY" not in " ".join(map(str.strip, lines))
 
 

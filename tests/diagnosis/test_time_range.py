@@ -29,6 +29,7 @@ def test_diagnose_says_so_if_the_capture_ends_before_until():
 def test_diagnose_has_no_coverage_caveat_if_the_capture_covers_the_period():
     _, output = diagnose_text("--since", "+2", "--until", "+40", HEALTHY_PCAP)
     assert "only cover part" not in output
+    assert "No problem found" in output
 
 
 def test_all_clear_for_since_with_a_time_of_day_shows_the_full_date():

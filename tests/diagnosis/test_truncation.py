@@ -94,7 +94,9 @@ def test_fault_is_still_reported_if_it_goes_on_long_after_the_unreadable_digests
 def test_a_few_truncated_messages_do_not_cost_the_verdict(source, exit_code, tmp_path):
     rng = random.Random(1)
     capture = cut(source, tmp_path / "a.pcap", lambda *_: 70 if rng.random() < 0.02 else None)
-    assert run("diagnose", capture).returncode == exit_code
+    result = run("diagnose", capture)
+    assert result.returncode == exit_code
+    assert "truncated" in result.stdout + result.stderr
 
 
 def test_lasting_fault_is_not_withheld_because_of_a_brief_unreadable_period(tmp_path):

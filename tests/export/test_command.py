@@ -77,7 +77,7 @@ def test_parquet_files_have_the_declared_schema_and_format_version(full_export, 
 @pytest.mark.parametrize(("table", "command"), [("messages", "read"), ("events", "timeline")])
 def test_messages_and_events_have_the_same_times_as_read_and_timeline(full_export, table, command):
     printed = map(parse_json_row, run(command, "--json", THREE_NODES_PCAP).stdout.splitlines())
-    assert [row["time"] for row in read_table(full_export, table)] == [row["time"] for row in printed]
+    assert [row["time"] for row in read_table(full_export, table)] == [row["time"] for row in printed] != []
 
 
 @pytest.mark.parametrize("table", TABLES)

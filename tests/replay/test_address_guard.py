@@ -79,7 +79,8 @@ def test_to_loopback_replaces_remote_addresses_so_nothing_is_skipped(run_replay)
 
 
 def test_address_guard_checks_addresses_after_map_addr(run_replay):
-    _, addresses = run_replay([LOCAL_SYN], "--map-addr", f"127.0.0.9={REMOTE_IP}")
+    result, addresses = run_replay([LOCAL_SYN], "--map-addr", f"127.0.0.9={REMOTE_IP}")
+    assert "all messages were skipped" in result.stderr
     assert addresses == set()
 
 
@@ -150,7 +151,9 @@ def test_to_loopback_warns_about_remote_values_only_once(production_capture, tmp
 
 
 def test_to_loopback_does_not_warn_about_values_without_addresses(short_capture, tmp_path):
-    assert run("replay", "-w", tmp_path / "out.pcapng", "--to-loopback", short_capture).stderr == ""
+    result = run("replay", "-w", tmp_path / "out.pcapng", "--to-loopback", short_capture)
+    assert "30 messages" in result.stdout
+    assert result.stderr == ""
 
 
 # --- compressed blocks that can't be checked ---

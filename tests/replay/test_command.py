@@ -59,6 +59,7 @@ def test_repeated_to_warns_that_only_the_last_node_is_used(tmp_path):
         result = run("replay", "--to", first, "--to", last, write_syns_at(tmp_path / "in.pcapng", 0))
     assert (result.returncode, received_by_first) == (0, [])
     assert f"only the last --to ({last}) is used" in result.stderr
+    assert "answered    1 of 1" in result.stdout
 
 
 def test_replay_to_remote_address_without_allow_remote_exits_2(short_capture, monkeypatch):
@@ -114,6 +115,7 @@ def test_replay_announces_a_long_pause(mock_address, tmp_path, clock, monkeypatc
     monkeypatch.setattr("scapy_chitchat.replay.channels.ToNode.send", lambda *_: None)
     result = run("replay", "--to", mock_address, *options, write_syns_at(tmp_path / "in.pcapng", 0, 59, 59 + 3660))
     assert re.findall(r"due in (\S+); --max-gap", result.stderr) == expected_pauses
+    assert "3 messages" in result.stdout
 
 
 def test_replay_to_sends_what_replay_w_writes_with_any_hash_seed(tmp_path):

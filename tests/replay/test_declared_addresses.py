@@ -20,8 +20,8 @@ from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.protocol import ProtocolVersion, first_version
 from tests.support import ROOT
 from tests.support.commands import output_of
+from tests.support.layer_versions import fields_in_version, item_layers_in_version
 from tests.support.replaying import write_messages
-from tests.wire.test_truncation import fields_in_version, item_layers_in_version
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 GUARD_FILE = "scapy_chitchat/replay/remote_addresses.py"

@@ -74,7 +74,7 @@ def test_usage_error_names_the_borrowed_flag(short_capture, tmp_path, flags, err
 @pytest.mark.parametrize(("flag", "waits"), [("--asap", True), ("--topspeed", False)])
 def test_topspeed_does_not_wait_for_the_node(tmp_path, mock_address, monkeypatch, flag, waits):
     monkeypatch.setattr(ToNode, "_wait_for_room", Mock())
-    output_of("replay", "--to", mock_address, flag, write_messages(tmp_path, [member_syn()]))
+    assert "1 message" in output_of("replay", "--to", mock_address, flag, write_messages(tmp_path, [member_syn()]))
     assert ToNode._wait_for_room.called == waits
 
 

@@ -333,3 +333,4 @@ def test_replay_verify_of_a_truncated_capture_exits_1(tmp_path, mock_address):
     result = run_verify(mock_address, capture)
     assert result.returncode == 1
     assert "verified" not in result.stdout
+    assert "cut off" in result.stderr

@@ -66,7 +66,9 @@ for arguments in (["--version"], ["state", {str(THREE_NODES_PCAP)!r}], ["report"
         main()
 print("imported:", sorted(sys.modules.keys() & {{"plotly", "jinja2"}}))
 """
-    assert run_python(script, tmp_path, PYTHONIOENCODING="ascii:replace").splitlines()[-1] == "imported: []"
+    output = run_python(script, tmp_path, PYTHONIOENCODING="ascii:replace")
+    assert "node-0" in output
+    assert output.splitlines()[-1] == "imported: []"
 
 
 @needs_linux("/proc")

@@ -124,7 +124,7 @@ def command_lines() -> Iterator[str]:
     """Yield each command that reads captures, in each format. Append a capture to run it. It may write to "out"."""
     for reader in ALL_OPTIONS:
         command = reader.command
-        if reader.role != "captures" or command in _NOT_RUN:
+        if reader.role != "captures" or command in _NOT_RUN or "-r" in reader.option:  # the same as read FILE
             continue
         flags = [option for option in ALL_OPTIONS if option.command == command and option.parameter.kind is bool]
         formats = {

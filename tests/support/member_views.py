@@ -27,7 +27,9 @@ HEALTHY_LABELS = ("healthy", "live")
 
 def report_about(*arguments):
     """Return the page that ``report`` writes, or "" if there are no clusters to report on."""
-    return run("report", *arguments, "-o", "-").stdout
+    result = run("report", *arguments, "-o", "-")
+    assert result.stdout or result.stderr, "it gave neither a page nor a reason"
+    return result.stdout
 
 
 cached_report = cache(report_about)

@@ -52,6 +52,7 @@ def run_sniff(*arguments: object, traffic: Callable[[], object] = lambda: None) 
         patch.object(live, "SHOW_AFTER_END", TIMEOUT),  # a busy machine may need longer for the backlog
     ):
         result = run("sniff", "--user", "root", *arguments)
+    assert senders or result.returncode, "sniff reported success without capturing"
     for sender in senders:
         sender.result()  # raises if ``traffic`` did
     return result

@@ -14,18 +14,10 @@ from scapy_chitchat.wire.fields import StringField
 from scapy_chitchat.wire.layers import MESSAGES
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, ProtocolVersion, first_version
+from tests.support.layer_versions import fields_in_version, item_layers_in_version
 from tests.wire.samples import end_block, first_error
 
 CODES_FOR_MISSING_BYTES = {"too-short", "bad-type", "field-short", "string-short", "block-short"}
-
-
-def fields_in_version(layer, version):
-    return [inner(field) for field in layer.fields_desc if field is inner(field) or field.cond.holds(version)]
-
-
-def item_layers_in_version(field, version):
-    too_new = [field.by_tag[tag] for tag, min_version in field.first_versions.items() if min_version > version]
-    return [layer for layer in field.layers if layer not in too_new]
 
 
 def filled(layer, version, ip="10.0.0.1"):

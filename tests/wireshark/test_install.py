@@ -118,7 +118,9 @@ def test_install_only_suspects_apparmor_if_tshark_cannot_open_the_dissector(erro
     tshark.write_text(f'#!/bin/sh\n[ "$1" = -G ] && exit\necho tshark: {shlex.quote(error)} >&2\nexit 2\n')
     tshark.chmod(0o755)
     monkeypatch.setattr(install, "find_program", lambda name: str(tshark))
-    assert ("AppArmor" in output_of("wireshark", "install")) == is_confined
+    output = output_of("wireshark", "install")
+    assert "chitchat.lua" in output
+    assert ("AppArmor" in output) == is_confined
 
 
 # --- finding Wireshark's folders without tshark ---

@@ -43,6 +43,7 @@ def test_install_and_uninstall_keep_other_dissectors_forks_and_user_settings():
     before = folder_contents()
 
     output_of("wireshark", "install")
+    assert folder_contents() != before
     output_of("wireshark", "uninstall")
 
     assert folder_contents() == before

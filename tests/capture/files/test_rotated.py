@@ -168,6 +168,7 @@ def test_read_accepts_a_cut_off_file_only_if_it_follows_the_others(older_end, ex
     newer = cut_off(capture("g.pcap1", times=[10, 19]))
     result = run("read", older, newer)
     assert result.returncode == exit_code, result.stderr
+    assert len(result.stdout.splitlines()) == 3
 
 
 @pytest.mark.parametrize(("cut_off_file", "exit_code"), [("g.pcap1", 0), ("g.pcap0", 1)], ids=["newest", "older"])
@@ -177,3 +178,4 @@ def test_read_accepts_a_cut_off_file_in_a_folder_only_if_it_is_the_newest(tmp_pa
     cut_off(cut_off_file)
     result = run("read", tmp_path)
     assert result.returncode == exit_code, result.stderr
+    assert len(result.stdout.splitlines()) == 3

@@ -38,6 +38,7 @@ def test_read_reports_an_encrypted_tunnel_instead_of_suggesting_port(port, paylo
 def test_read_with_2_jobs_gives_the_same_advice_about_an_encrypted_tunnel(tmp_path):
     capture = write_datagrams(tmp_path / "encrypted.pcap", [NAT_KEEPALIVE], port=IPSEC_PORT)
     assert output_of("read", "--jobs", 2, capture) == output_of("read", "--jobs", 1, capture)
+    assert "IPsec" in output_of("read", capture)
 
 
 def test_read_still_suggests_port_if_only_some_traffic_is_encrypted(tmp_path):

@@ -204,7 +204,9 @@ def test_other_traffic_in_fragments_and_vlans_is_not_saved(lab, interface):
     ("options", "has_hint"), [("-i lo -p", True), ("-i lo -p --any-port", True), ("-i lo", False), ("-i any -p", False)]
 )
 def test_sniff_that_sees_nothing_mentions_promiscuous_mode_if_it_was_turned_off(private_network, options, has_hint):
-    assert ("leave out -p" in run("sniff", *options.split(), "--user", "root", "--seconds", "0.1").stderr) == has_hint
+    stderr = run("sniff", *options.split(), "--user", "root", "--seconds", "0.1").stderr
+    assert "no chitchat messages" in stderr
+    assert ("leave out -p" in stderr) == has_hint
 
 
 @pytest.mark.parametrize(("options", "expected"), [([], ["other", "ours"]), (["-p"], ["ours"])], ids=["default", "-p"])

@@ -35,6 +35,7 @@ def test_diagnose_reports_a_problem_in_full_if_it_overlaps_the_period():
 
 def test_diagnose_leaves_out_a_problem_that_begins_after_the_period():
     assert diagnose("--until", "+6", METASTORE_KILLED) == []
+    assert diagnose(METASTORE_KILLED) != []
 
 
 def test_diagnose_since_suggests_times_relative_to_the_capture_start():

@@ -53,7 +53,7 @@ def test_refused_filter_creates_no_file(path, monkeypatch, command):
 def test_file_called_udp_is_still_read(path, monkeypatch):
     monkeypatch.chdir(path.parent)
     shutil.copy(path, "udp")
-    assert output_of("read", "udp") == output_of("read", path)
+    assert output_of("read", "udp") == output_of("read", path) != ""
 
 
 @needs_programs("tcpdump")

@@ -110,7 +110,7 @@ def test_offset_counts_from_the_first_message_even_if_another_filter_drops_it(al
 @pytest.mark.parametrize("node_1", ["node-1", "127.0.0.2", "127.0.0.2:7280", "127.0.0.2:*", "*-1"])
 def test_from_and_to_accept_node_id_address_or_pattern(all_messages, short_capture, node_1):
     sent = [message for message in all_messages if message["source"] == "127.0.0.2:7280"]
-    assert read_json("--from", node_1, short_capture) == sent
+    assert read_json("--from", node_1, short_capture) == sent != []
 
     received = [message for message in all_messages if message["destination"] == "127.0.0.2:7280"]
     # The first message to a node may come before any digest has revealed its node ID.
@@ -132,7 +132,7 @@ def test_port_without_traffic_suggests_leaving_it_out(short_capture):
 
 
 def test_cluster_filter_keeps_every_message_type_of_its_cluster(all_messages, short_capture):
-    assert read_json("--cluster", "prod", short_capture) == all_messages
+    assert read_json("--cluster", "prod", short_capture) == all_messages != []
 
 
 def test_cluster_filter_assigns_every_message_to_exactly_one_cluster():
@@ -151,7 +151,7 @@ def test_cluster_filter_assigns_every_message_to_exactly_one_cluster():
 def test_type_filter_ignores_case_and_accepts_lists(all_messages, short_capture, values):
     options = [f"--type={value}" for value in values]
     expected = [message for message in all_messages if message["type"] in ("Ack", "Syn")]
-    assert read_json(*options, short_capture) == expected
+    assert read_json(*options, short_capture) == expected != []
 
 
 def test_node_filter_keeps_messages_whose_digest_or_delta_mentions_the_node(all_messages, short_capture):
@@ -195,6 +195,7 @@ def test_key_node_and_status_must_match_the_same_operation(tmp_path, node, statu
     b_deletes_k = [NodeOp(node_id="b"), KeyValueOp(key="k", status="Delete")]
     capture = write_datagrams(tmp_path / "ack.pcap", [bytes(Chitchat() / ChitchatAck(delta=a_sets_k + b_deletes_k))])
     assert read_lines("--fields", "type", "--key", "k", "--node", node, "--status", status, capture) == expected
+    assert read_lines("--fields", "type", "--key", "k", "--node", node, capture) == ["Ack"]
 
 
 WITH_DELETIONS = PCAPS / "v0-gc-resets.pcap.gz"

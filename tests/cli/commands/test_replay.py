@@ -56,6 +56,7 @@ def test_replay_protocol_accepts_only_known_versions(short_capture, tmp_path):
     known_versions = [int(version) for version in ProtocolVersion]
     assert [exit_code(version) for version in known_versions] == [0] * len(known_versions)
     assert exit_code(max(known_versions) + 1) == 2
+    assert f" V{known_versions[-1]} " in run("read", tmp_path / "out.pcapng").stdout
 
 
 @needs_linux("packet sockets")

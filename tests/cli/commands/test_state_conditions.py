@@ -66,6 +66,7 @@ def test_state_sorts_the_numbers_in_names_by_value():
 def test_state_in_a_pipe_has_no_trailing_spaces():
     lines = commands.output_of("state", "--keys", METASTORE_KILLED_PCAP).splitlines()
     assert [line for line in lines if line.endswith(" ")] == []
+    assert any("readiness" in line for line in lines)
 
 
 def test_follow_breaks_its_closing_note_between_words_on_a_terminal():

@@ -116,6 +116,7 @@ def test_timeline_keeps_the_last_of_repeated_events_in_order():
     lines = [line.split()[:3] for line in lines]
     complete = iter(line.split()[:3] for line in output_lines("timeline", "--all", "--until", "+1.5", BAD_CLUSTER_PCAP))
     assert [line for line in lines if line not in complete] == []
+    assert len(lines) > 1
 
 
 def test_timeline_of_a_pipe_does_not_hold_news_back_behind_repeated_events(monkeypatch):

@@ -89,7 +89,7 @@ def test_repeated_from_selects_messages_matching_either_value(short_capture):
         return run("read", "--fields", "source", *options, short_capture).stdout.split()
 
     expected = [sender for sender in senders() if sender in ("127.0.0.1:7280", "127.0.0.2:7280")]
-    assert senders("--from=node-0", "--from=node-1") == expected
+    assert senders("--from=node-0", "--from=node-1") == expected != []
 
 
 def test_repeated_count_uses_the_last_value(short_capture):
@@ -97,7 +97,9 @@ def test_repeated_count_uses_the_last_value(short_capture):
 
 
 def test_empty_filter_value_is_ignored(short_capture):
-    assert run("read", "--key", "", "--cluster-id", "", short_capture) == run("read", short_capture)
+    unfiltered = run("read", short_capture)
+    assert "Syn" in unfiltered.stdout
+    assert run("read", "--key", "", "--cluster-id", "", short_capture) == unfiltered
 
 
 # --- brackets ---

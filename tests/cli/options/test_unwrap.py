@@ -28,11 +28,15 @@ def _modules_in_current_folder(tmp_path, monkeypatch):
 
 
 def test_unwrap_decodes_what_the_function_returns(short_capture):
-    assert run("read", short_capture, "--unwrap", "unwrappers:unchanged") == run("read", short_capture)
+    result = run("read", short_capture, "--unwrap", "unwrappers:unchanged")
+    assert "Syn" in result.stdout
+    assert result == run("read", short_capture)
 
 
 def test_unwrap_skips_datagrams_for_which_the_function_returns_none(short_capture):
-    assert run("read", short_capture, "--unwrap", "unwrappers:returns_none").stdout == ""
+    result = run("read", short_capture, "--unwrap", "unwrappers:returns_none")
+    assert result.stdout == ""
+    assert "no chitchat messages" in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ test_unread_output.py covers the commands that have more to do than print.
 import io
 import os
 import shlex
+import stat
 import subprocess
 import sys
 
@@ -62,6 +63,8 @@ def test_closed_pipe_on_stdout_exits_0_silently(exit_code_with, command_line, ca
     os.close(read_end)
     with open(write_end, "w") as closed_pipe:
         assert exit_code_with(closed_pipe, command_line) == 0
+        if not command_line.startswith("report"):  # it writes through a descriptor of its own
+            assert not stat.S_ISFIFO(os.fstat(write_end).st_mode), "a failed write replaces the pipe"
     assert capfd.readouterr().err == ""
 
 

@@ -7,6 +7,7 @@ endless input must stop after a grace period, even if it never writes again. Eve
 
 import gzip
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -147,6 +148,8 @@ def files_written_by(start, tmp_path):
         assert code == EXIT_CODES[command_line], stderr
         assert "Broken pipe" not in stderr
         files = {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+        if re.search(r"(-[wo]| install --folder) (out|capture|page)", command_line):
+            assert any(files.values())
         return {path: data if path.parts[0] == "out" else "not empty" for path, data in files.items() if data}
 
     return files_written_by
@@ -248,8 +251,9 @@ def test_finite_replay_outlasts_the_grace_period(source, start, tmp_path):
             writer.close()
         limit = "--seconds 2" if source == "open pipe with --seconds" else ""
         stdin = file if source == "file" else pipe
-        code, stderr = finish(start("replay - -v --to {node} " + limit, grace=0, stdin=stdin, stdout=stdout))
+        code, stderr = finish(start("replay - --json --to {node} " + limit, grace=0, stdin=stdin, stdout=stdout))
     assert code == 0, stderr
+    assert "2 messages" in stderr
 
 
 # --- commands that would otherwise run forever ---

@@ -40,6 +40,7 @@ def test_no_color_and_dumb_terminal_both_disable_colours(output_on, command):
     with_no_color = output_on(command, columns=80, no_color="1")
     assert ESCAPE not in with_no_color
     assert output_on(command, columns=80, no_color="", term="dumb") == with_no_color
+    assert with_no_color.strip() != ""
 
 
 @pytest.mark.long

@@ -70,13 +70,16 @@ def test_jobs_applies_filters_that_depend_on_earlier_batches():
 )
 def test_jobs_output_equals_single_process_output(options):
     arguments = [*options.split(), THREE_NODES_PCAP, FRAGMENTED_PCAP]
-    assert run("read", "--jobs", 3, *arguments) == run("read", *arguments)
+    expected = run("read", *arguments)
+    assert expected.stdout or "messages match" in expected.stderr
+    assert run("read", "--jobs", 3, *arguments) == expected
 
 
 @pytest.mark.long
 def test_jobs_reports_damaged_files_like_a_single_process():
     expected = run("read", "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP)
     assert expected.returncode == 1
+    assert "SynAck" in expected.stdout
     assert run("read", "--jobs", 2, "--json", UNUSUAL_CAPTURES, THREE_NODES_PCAP) == expected
 
 
@@ -84,7 +87,9 @@ def test_jobs_reports_damaged_files_like_a_single_process():
 def test_jobs_reassembles_fragments_across_rotated_files(tmp_path):
     files = split_capture(FRAGMENTED_PCAP, tmp_path)
     fields = ["--fields", "time,source,type,length"]  # Frame numbers would differ, since each file starts at 1.
-    assert run("read", "--jobs", 2, *fields, *files) == run("read", *fields, FRAGMENTED_PCAP)
+    expected = run("read", *fields, FRAGMENTED_PCAP)
+    assert "SynAck" in expected.stdout
+    assert run("read", "--jobs", 2, *fields, *files) == expected
     assert run("read", "--jobs", 2, "--summary", *files) == run("read", "--summary", *files)
 
 

@@ -305,7 +305,9 @@ def test_read_hides_columns_to_keep_each_message_on_one_line(columns, hidden):
 
 def test_read_hides_nothing_on_a_wide_terminal():
     arguments = ["read", "--count", 30, QUICKWIT]
-    assert printed_by_command(*arguments, columns=130) == printed_by_command(*arguments, columns=NO_TERMINAL)
+    on_terminal = printed_by_command(*arguments, columns=130)
+    assert "digest=" in str(on_terminal)
+    assert on_terminal == printed_by_command(*arguments, columns=NO_TERMINAL)
 
 
 def test_replay_answers_are_wrapped_without_losing_words():

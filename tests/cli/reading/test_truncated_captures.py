@@ -83,7 +83,7 @@ def test_read_shows_wire_sizes_and_no_wrong_counts_for_truncated_messages(captur
     size = re.compile(r"\d+ B")
     exact_count = re.compile(r"digest=\d+|delta=\d+ nodes?/\d+")  # A lower bound is written differently.
     complete, truncated = read_both(capture_pair)
-    assert size.findall(truncated) == size.findall(complete)
+    assert size.findall(truncated) == size.findall(complete) != []
     for complete_line, truncated_line in zip(complete.splitlines(), truncated.splitlines(), strict=True):
         assert set(exact_count.findall(truncated_line)) <= set(exact_count.findall(complete_line))
 
@@ -99,7 +99,7 @@ def test_read_summary_of_node_pairs_is_unaffected_by_truncation(capture_pair):
 def test_read_json_gives_the_wire_length_of_truncated_messages(capture_pair):
     complete, truncated = (map(json.loads, output.splitlines()) for output in read_both(capture_pair, "--json"))
     wire_lengths = [message.get("wire_length", message["length"]) for message in truncated]
-    assert wire_lengths == [message["length"] for message in complete]
+    assert wire_lengths == [message["length"] for message in complete] != []
 
 
 def bytes_on_the_wire(capture_pair):

@@ -117,6 +117,7 @@ def test_try_in_tshark_does_not_blame_the_dissector_for_a_broken_tshark(monkeypa
 def test_generate_does_not_write_a_file_that_tshark_cannot_load(tmp_path):
     result = run("wireshark", "generate", "--layer", VXLAN, "--name", "tcp", "-o", tmp_path / "vxlan.lua")
     assert (result.returncode, list(tmp_path.iterdir())) == (1, [])
+    assert "--name" in result.stderr
 
 
 # --- names ---
