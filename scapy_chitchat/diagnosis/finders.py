@@ -2,7 +2,7 @@
 """List the *finders*, the rules that say what is wrong right now, and define those that are short.
 
 To add one, write a function that takes the facts and yields the ongoing episodes, and add it to ``FINDERS``. You don't
-have to keep track of the past, because log.py does that. docs/extending.md has an example.
+have to keep track of the past, because log.py does that. tests/recipe/problem.diff is an example.
 
 ``splits`` and ``addresses_taken`` aren't in ``FINDERS``. The facts already have their history, so they only need to run
 when a result is requested.
