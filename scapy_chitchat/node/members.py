@@ -116,13 +116,17 @@ class _Announced(NamedTuple):
     member: Member
     max_version: int
     keys: dict[int, KeyValue]
+    used_versions: set[int]
 
 
 def _announce(member: Member, before: _Announced | None) -> _Announced:
     """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
     if before is None:
         initial = vars(member).get("_initial_max", member.max_version)
-        before = _Announced(member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial})
+        before = _Announced(
+            member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial}, set()
+        )
+    before.used_versions.update(before.keys)
     used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
     announced: dict[int, KeyValue] = {}
@@ -130,7 +134,7 @@ def _announce(member: Member, before: _Announced | None) -> _Announced:
         snapshot = copy(key)  # another thread may be editing the key
         is_edited = snapshot != before.keys.get(snapshot.version)
         is_outdated = vars(key).get("_assigned") == snapshot.version <= before.max_version
-        if is_edited and (is_outdated or snapshot.version <= used_up or snapshot.version in before.keys):
+        if is_edited and (is_outdated or snapshot.version <= used_up or snapshot.version in before.used_versions):
             latest += 1
             key.version = snapshot.version = vars(key)["_assigned"] = latest
         announced[snapshot.version] = snapshot
@@ -141,7 +145,7 @@ def _announce(member: Member, before: _Announced | None) -> _Announced:
         member.last_gc_version = member.max_version = latest + 1
     if announced != before.keys:
         member.max_version = max([member.max_version, *announced])
-    return _Announced(member, max(latest, member.max_version), announced)
+    return _Announced(member, max(latest, member.max_version), announced, before.used_versions)
 
 
 class Membership(msgspec.Struct, dict=True):

@@ -170,3 +170,11 @@ def test_key_that_is_added_before_the_first_answer_raises_max_version():
     member = member_with([])
     member.keys.append(KeyValue("a", "", version=2))
     assert answer_about(member).digest[0].max_version == 2
+
+
+def test_reloaded_member_that_reuses_a_version_sends_each_change():
+    cluster = Membership("c")
+    for version, value in enumerate("abcd", 1):
+        cluster.members = [member_with([KeyValue("k", value, version=1)])]
+        _, op = cluster.answer(Syn(cluster_id="c")).delta
+        assert (op.value, op.version) == (value, version)
