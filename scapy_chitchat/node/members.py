@@ -123,9 +123,8 @@ def _announce(member: Member, before: _Announced | None) -> _Announced:
     """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
     if before is None:
         initial = vars(member).get("_initial_max", member.max_version)
-        before = _Announced(
-            member, 0, {key.version: copy(key) for key in member.keys if 0 < key.version <= initial}, set()
-        )
+        unedited = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial}
+        before = _Announced(member, 0, unedited, set())
     before.used_versions.update(before.keys)
     used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
     latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))

@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from scapy_chitchat.util.shell import install_command
 from tests.support import ROOT
 from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP
@@ -50,7 +51,7 @@ def test_missing_report_extra_is_reported_with_install_advice(tmp_path, monkeypa
     monkeypatch.setitem(sys.modules, "plotly", None)
     result = run("report", THREE_NODES_PCAP, "-o", tmp_path / "report.html")
     assert (result.returncode, result.stdout) == (1, "")
-    assert "needs jinja2 and plotly, from the 'report' extra: run pip" in result.stderr
+    assert f"needs jinja2 and plotly, from the 'report' extra: run {install_command()}" in result.stderr
     assert list(tmp_path.iterdir()) == []
 
 
