@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from operator import itemgetter
@@ -151,10 +151,11 @@ class Roles:
         providers.pop(_ANY_SERVICE, None)
         for service, members in providers.items():
             served_until = max(last_steady[service], last_steady[_ANY_SERVICE])
+            runs = Counter(member.node_id for member in members)
             crashes = []
             for member in (member for member in members if member.is_gone and member.last > served_until):
-                # A node that exits while others keep serving may be part of a rollout or a scale-down.
-                if self._unserved([service], member.last, member.last + SECOND):
+                # A node that leaves for good while others carry on was replaced or scaled down.
+                if runs[member.node_id] > 1 or self._unserved([service], member.last, member.last + SECOND):
                     crashes.append(member.last)
             if crashes and now - max(crashes) <= MAX_REPEAT_GAP and any(member.lived for member in members):
                 since = served_until or min(crashes)
