@@ -56,10 +56,10 @@ def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expe
     assert [(since // SECOND, until // SECOND) for since, until in loops] == expected
 
 
-@pytest.mark.parametrize("names", ["abcdefgh", "abababab"], ids=["Deployment", "StatefulSet"])
-def test_repeated_rollouts_are_not_a_crash_loop_if_a_pod_is_always_serving(names):
+@pytest.mark.parametrize(("names", "is_loop"), [("abcdefgh", False), ("abababab", True)], ids=["rollouts", "restarts"])
+def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(names, is_loop):
     runs = [generation(f"{name}=indexer", 1 + 60 * number, 80 + 60 * number) for number, name in enumerate(names)]
-    assert list(Roles(runs).crash_loops(NOW * SECOND)) == []
+    assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop
 
 
 @pytest.mark.parametrize(("now", "is_loop"), [(NOW, True), (900, False)])
