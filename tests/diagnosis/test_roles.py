@@ -10,10 +10,10 @@ from scapy_chitchat.diagnosis.roles import Roles
 NOW = 500
 
 
-def generation(node, first=1, last=NOW):
+def generation(node, first=1, last=NOW, **fields):
     """Return one run of a node, which is given as NAME, or as NAME=SERVICES if its keys were captured."""
     name, _, services = node.partition("=")
-    return Lifetime(name, services=services, first=first * SECOND, last=last * SECOND, is_gone=last < NOW)
+    return Lifetime(name, services=services, first=first * SECOND, last=last * SECOND, is_gone=last < NOW, **fields)
 
 
 @pytest.mark.parametrize(
@@ -59,6 +59,23 @@ def test_crash_loop_of_a_role_lasts_while_none_of_its_nodes_stays_up(other, expe
 @pytest.mark.parametrize(("names", "is_loop"), [("abcdefgh", False), ("abababab", True)], ids=["rollouts", "restarts"])
 def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(names, is_loop):
     runs = [generation(f"{name}=indexer", 1 + 60 * number, 80 + 60 * number) for number, name in enumerate(names)]
+    assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop
+
+
+@pytest.mark.parametrize(
+    ("hosts", "uptime", "is_loop"),
+    [
+        pytest.param("12345678", 80, False, id="new addresses"),
+        pytest.param("12341234", 80, False, id="addresses are reused later"),
+        pytest.param("12345678", 40, True, id="no pod serves in between"),
+        pytest.param("12343434", 80, True, id="the new pods crash"),
+    ],
+)
+def test_repeated_rollouts_of_a_stateful_set_are_not_a_crash_loop_while_a_pod_serves(hosts, uptime, is_loop):
+    runs = [
+        generation(f"searcher-{turn % 2}", 1 + 60 * turn, uptime + 60 * turn, address=f"10.0.0.{host}:7280")
+        for turn, host in enumerate(hosts)
+    ]
     assert bool(list(Roles(runs).crash_loops(NOW * SECOND))) == is_loop
 
 
