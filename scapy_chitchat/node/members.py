@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from copy import copy
-from typing import NamedTuple
 
 import msgspec
 
@@ -110,41 +109,51 @@ class Member(msgspec.Struct, MemberIdentity, dict=True):
         return NodeDigest(*self.chitchat_id, self.heartbeat, self.last_gc_version, self.max_version)
 
 
-class _Announced(NamedTuple):
-    """A member as it was at the time of the last answer, with copies of its keys by version."""
+class _Announced:
+    """What our answers have said about one member.
 
-    member: Member
-    max_version: int
-    keys: dict[int, KeyValue]
-    used_versions: set[int]
+    A node only asks for versions that it doesn't have, so anything that the user edits needs a new version.
+    """
 
+    def __init__(self, member: Member) -> None:
+        self.member = member
+        self.max_version = 0
+        initial_max = vars(member).get("_initial_max", member.max_version)
+        self.keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
+        """Copies of the keys in the last answer, by version."""
+        self.used_versions = set(self.keys)
 
-def _announce(member: Member, before: _Announced | None) -> _Announced:
-    """Give new versions to the edits since ``before``, because a node only asks for versions that it doesn't have."""
-    if before is None:
-        initial = vars(member).get("_initial_max", member.max_version)
-        unedited = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial}
-        before = _Announced(member, 0, unedited, set())
-    before.used_versions.update(before.keys)
-    used_up = member.last_gc_version if member is before.member else 0  # a removal takes up a version too
-    latest = max(before.max_version, member.max_version, *(key.version for key in member.keys))
-    announced: dict[int, KeyValue] = {}
-    for key in member.keys:
-        snapshot = copy(key)  # another thread may be editing the key
-        is_edited = snapshot != before.keys.get(snapshot.version)
-        is_outdated = vars(key).get("_assigned") == snapshot.version <= before.max_version
-        if is_edited and (is_outdated or snapshot.version <= used_up or snapshot.version in before.used_versions):
-            latest += 1
-            key.version = snapshot.version = vars(key)["_assigned"] = latest
-        announced[snapshot.version] = snapshot
-    names = {key.key for key in announced.values()}
-    has_lost_key = any(key.key not in names and key.status == "Set" for key in before.keys.values())
-    if has_lost_key and member.last_gc_version <= before.max_version:
-        # Without a tombstone, the only way to remove a key is to make the nodes start over.
-        member.last_gc_version = member.max_version = latest + 1
-    if announced != before.keys:
-        member.max_version = max([member.max_version, *announced])
-    return _Announced(member, max(latest, member.max_version), announced, before.used_versions)
+    def update(self, member: Member) -> None:
+        """Give new versions to the edits since the last answer. ``member`` may be a replacement for the original."""
+        latest = max(self.max_version, member.max_version, *(key.version for key in member.keys))
+        keys: dict[int, KeyValue] = {}
+        for key in member.keys:
+            snapshot = copy(key)  # another thread may be editing the key
+            is_edited = snapshot != self.keys.get(snapshot.version)
+            if is_edited and self._needs_new_version(member, key):
+                latest += 1
+                key.version = snapshot.version = vars(key)["_assigned"] = latest
+            keys[snapshot.version] = snapshot
+
+        names = {key.key for key in keys.values()}
+        has_lost_key = any(key.key not in names and key.status == "Set" for key in self.keys.values())
+        if has_lost_key and member.last_gc_version <= self.max_version:
+            # Without a tombstone, the only way to remove a key is to make the nodes start over.
+            member.last_gc_version = member.max_version = latest + 1
+        if keys != self.keys:
+            member.max_version = max([member.max_version, *keys])
+
+        self.member, self.keys = member, keys
+        self.max_version = max(latest, member.max_version)
+        self.used_versions.update(keys)
+
+    def _needs_new_version(self, member: Member, edited: KeyValue) -> bool:
+        if edited.version <= 0 or edited.version in self.used_versions:
+            return True
+        if member is self.member and edited.version <= member.last_gc_version:
+            return True  # a removal takes up a version too
+        is_ours = vars(edited).get("_assigned") == edited.version
+        return is_ours and edited.version <= self.max_version
 
 
 class Membership(msgspec.Struct, dict=True):
@@ -169,7 +178,9 @@ class Membership(msgspec.Struct, dict=True):
             return BadCluster(syn.version)
         announced = vars(self).setdefault("_announced", {})  # not a field, which would end up in the JSON
         for identity, member in {member.chitchat_id: member for member in self.members}.items():
-            announced[identity] = _announce(member, announced.get(identity))
+            if identity not in announced:
+                announced[identity] = _Announced(member)
+            announced[identity].update(member)
         digest = tuple(sorted((member.digest_entry() for member in self.members), key=sort_key))
         empty = SynAck(syn.version, digest=digest)
         room = MAX_DATAGRAM - len(encode(empty))
