@@ -27,7 +27,7 @@ from scapy_chitchat.capture.duplicates import Duplicates, FrameSighting, RawEnds
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
-from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_LAYOUTS
+from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
 from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
 from scapy_chitchat.capture.udp_finder import Encapsulation, UdpFinder, UdpPacket
@@ -170,9 +170,9 @@ class DatagramReader:
         # The fast path. It is written out here because each function call would add noticeably to its cost.
         layout = self._plain_layouts.get(linktype)
         if layout is not None and size > layout.data_at:
-            unpack, expected_signature, ip_at, data_at = layout
-            signature, ip_length, fragment_field, protocol, raw_ends, udp_length = unpack(data)
-            is_plain_udp = signature == expected_signature and protocol == PROTOCOL_UDP
+            unpack, expected_type, ip_at, data_at = layout
+            ethertype, first_byte, ip_length, fragment_field, protocol, raw_ends, udp_length = unpack(data)
+            is_plain_udp = ethertype == expected_type and first_byte == PLAIN_FIRST_BYTE and protocol == PROTOCOL_UDP
             is_complete = size >= ip_at + ip_length and not fragment_field & FRAGMENT_BITS
             if is_plain_udp and is_complete and ip_length == udp_length + IPV4_HEADER_SIZE:
                 payload = data[data_at : ip_at + ip_length]

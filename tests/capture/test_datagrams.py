@@ -7,11 +7,12 @@ The reader has a fast path for a complete message in plain IPv4. Most frames her
 import pytest
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
-from scapy.layers.l2 import Ether
+from scapy.layers.l2 import CookedLinux, CookedLinuxV2, Ether
 
 from scapy_chitchat.capture import Datagram, DatagramReader, Frame, datagrams
 from scapy_chitchat.capture.datagrams import bundled, unbundled
 from scapy_chitchat.capture.files.frame import ETHERNET
+from tests.support.call_counts import count_calls
 from tests.support.packets import SYN
 
 MACS = {"src": "02:00:00:00:00:01", "dst": "02:00:00:00:00:02"}
@@ -47,6 +48,15 @@ def test_datagram_has_the_addresses_payload_and_origin_of_its_frame(drop_duplica
         capture=2,
         interface=3,
     )
+
+
+@pytest.mark.parametrize(("linktype", "header"), [(113, CookedLinux), (276, CookedLinuxV2)])
+def test_linux_cooked_frame_gives_the_same_datagram_as_ethernet_for_no_more_work(linktype, header):
+    frame = frame_of(header() / IP(**ADDRESSES) / UDP(**PORTS) / SYN, linktype=linktype)
+    read = DatagramReader().read
+    assert read(frame).data == SYN
+    assert read(frame) == read(syn_frame())
+    assert count_calls(read, frame) == count_calls(read, syn_frame())
 
 
 @pytest.mark.parametrize(

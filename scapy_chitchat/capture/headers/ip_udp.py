@@ -102,19 +102,24 @@ class PlainLayout(NamedTuple):
     """Where the fast path finds the headers of a UDP datagram in IPv4 without options, VLANs or tunnels."""
 
     unpack: Callable[[bytes], tuple[Any, ...]]
-    """Returns (signature, IP length, flags and offset, protocol, both addresses and ports as bytes, UDP length)."""
-    signature: bytes
-    """The expected EtherType and first IP byte."""
+    """Returns (EtherType, first IP byte, IP length, flags and offset, protocol, addresses and ports, UDP length)."""
+    ethertype: bytes
+    """The expected EtherType, which is empty if the link type has none."""
     ip_at: int
     data_at: int
 
 
-def _plain_layout(type_at: int, ethertype: bytes) -> PlainLayout:
-    """Return the layout of IPv4 frames. ``type_at``: the offset of ``ethertype``, which is empty if there is none."""
-    signature = ethertype + b"\x45"  # version 4, with a 20-byte header
+PLAIN_FIRST_BYTE = 0x45
+"""IP version 4, with a 20-byte header."""
+
+
+def _plain_layout(type_at: int, ethertype: bytes, ip_at: int) -> PlainLayout:
+    """Return the layout of frames that have their EtherType and their IPv4 header at these offsets."""
     headers = struct.Struct(
         f">{type_at}x"  # the link-layer header, up to its EtherType
-        f"{len(signature)}s"  # the signature
+        f"{len(ethertype)}s"
+        f"{ip_at - type_at - len(ethertype)}x"  # the rest of the link-layer header
+        "B"  # IP version and header length
         "x"  # type of service
         "H"  # IP length
         "2x"  # identification
@@ -126,13 +131,14 @@ def _plain_layout(type_at: int, ethertype: bytes) -> PlainLayout:
         "H"  # UDP length
         "2x"  # UDP checksum
     )
-    return PlainLayout(headers.unpack_from, signature, ip_at=type_at + len(ethertype), data_at=headers.size)
+    return PlainLayout(headers.unpack_from, ethertype, ip_at, data_at=headers.size)
 
 
 PLAIN_LAYOUTS = {
-    1: _plain_layout(12, _ETHERTYPE_IPV4),  # Ethernet
-    113: _plain_layout(14, _ETHERTYPE_IPV4),  # Linux cooked
-    101: _plain_layout(0, b""),  # raw IP
-    228: _plain_layout(0, b""),  # raw IPv4
+    1: _plain_layout(12, _ETHERTYPE_IPV4, 14),  # Ethernet
+    113: _plain_layout(14, _ETHERTYPE_IPV4, 16),  # Linux cooked
+    276: _plain_layout(0, _ETHERTYPE_IPV4, 20),  # Linux cooked v2, which tcpdump -i any writes
+    101: _plain_layout(0, b"", 0),  # raw IP
+    228: _plain_layout(0, b"", 0),  # raw IPv4
 }
 """The link types that have a fast path."""

@@ -15,7 +15,7 @@ from typing import Any
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
-from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, PLAIN_LAYOUTS
+from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.reassembly import Payload, Piece, Reassembler
 from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter, SkippedFrame
 from scapy_chitchat.capture.udp_finder import UdpFinder
@@ -63,8 +63,9 @@ class ExpressionFilter(PortFilter):
             # The fast path, for a whole message in plain IPv4.
             layout = PLAIN_LAYOUTS.get(frame.linktype)
             if layout and frame.data.startswith(MAGIC_BYTES, layout.data_at):
-                signature, _, fragment_field, protocol, ends, _ = layout.unpack(frame.data)
-                if signature == layout.signature and protocol == PROTOCOL_UDP and not fragment_field & FRAGMENT_BITS:
+                ethertype, first_byte, _, fragment_field, protocol, ends, _ = layout.unpack(frame.data)
+                is_plain_ipv4 = ethertype == layout.ethertype and first_byte == PLAIN_FIRST_BYTE
+                if is_plain_ipv4 and protocol == PROTOCOL_UDP and not fragment_field & FRAGMENT_BITS:
                     yield frame if self._matches_ipv4(ends) else SkippedFrame(frame.nanoseconds)
                     continue
             wanted: Sequence[Frame | SkippedFrame] = self._classify(frame)
