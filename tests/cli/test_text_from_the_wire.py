@@ -158,7 +158,10 @@ def on_finding(command):
         write_finding(sample_finding(messages, reproduced=1, tries=1, **texts), Path("finding"))
         refusal = run("fuzz", command, "finding").stderr  # shows the stored command
         with patch("scapy_chitchat.cli.commands.fuzz.options.target_for", HostileTarget), virtual_time():
-            return refusal + printed("fuzz", command, "--spawn", "node", "--check", "", *options, "finding")
+            output = printed("fuzz", command, "--spawn", "node", "--check", "", *options, "finding")
+        assert "FORGED" in refusal
+        assert output.strip()
+        return refusal + output
 
     return run_on_finding
 

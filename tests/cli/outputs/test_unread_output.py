@@ -159,8 +159,12 @@ def files_written_by(start, tmp_path):
 @pytest.mark.parametrize(
     "command_line", [pytest.param(line, marks=needs_root) if line.startswith("sniff") else line for line in EXIT_CODES]
 )
-def test_closed_output_changes_neither_exit_code_nor_written_files(command_line, files_written_by):
-    expected = files_written_by(command_line)
+def test_closed_output_changes_neither_exit_code_nor_written_files(command_line, files_written_by, tmp_path):
+    with (tmp_path / "printed").open("wb") as printed:
+        expected = files_written_by(command_line, stdout=printed, stderr=printed)
+    output = (tmp_path / "printed").read_bytes()
+    assert output or expected, "it neither printed nor wrote anything"
+    assert b"Traceback" not in output
     with closed("pipe") as pipe, closed("terminal") as terminal:
         assert files_written_by(command_line, stdout=pipe) == expected
         assert files_written_by(command_line, stdout=terminal, stderr=terminal) == expected
