@@ -67,6 +67,7 @@ def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(name
     [
         pytest.param("12345678", 80, False, id="new addresses"),
         pytest.param("12341234", 80, False, id="addresses are reused later"),
+        pytest.param("12343678", 80, False, id="one pod crashes once"),
         pytest.param("12345678", 40, True, id="no pod serves in between"),
         pytest.param("12343434", 80, True, id="the new pods crash"),
     ],
