@@ -105,7 +105,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     Each Syn increments the heartbeat of every member, so real nodes see them as alive. If you pass a ``Membership``,
     you can edit its members while the machine is running, and the next reply will reflect your changes. A key that
     you add or edit gets the next version, unless you give it an unused one yourself. Removing a key makes nodes fetch
-    the whole member again, so set its ``status`` to ``Delete`` to simulate an ordinary deletion.
+    the whole member again, so set its ``status`` to ``Delete`` to simulate an ordinary deletion. Keep using the same
+    ``Membership``, because a new one doesn't know which versions the nodes already have.
 
     The machine never starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest
     lists your member.

@@ -137,9 +137,11 @@ class _Announced:
 
         names = {key.key for key in keys.values()}
         has_lost_key = any(key.key not in names and key.status == "Set" for key in self.keys.values())
-        if has_lost_key and member.last_gc_version <= self.max_version:
+        if has_lost_key:
             # Without a tombstone, the only way to remove a key is to make the nodes start over.
-            member.last_gc_version = member.max_version = latest + 1
+            if member.last_gc_version <= self.max_version:
+                member.last_gc_version = latest + 1
+            member.max_version = max(member.max_version, member.last_gc_version)
         if keys != self.keys:
             member.max_version = max([member.max_version, *keys])
 
@@ -150,7 +152,7 @@ class _Announced:
     def _needs_new_version(self, member: Member, edited: KeyValue) -> bool:
         if edited.version <= 0 or edited.version in self.used_versions:
             return True
-        if member is self.member and edited.version <= member.last_gc_version:
+        if member is self.member and edited.version <= min(member.last_gc_version, self.max_version):
             return True  # a removal takes up a version too
         is_ours = vars(edited).get("_assigned") == edited.version
         return is_ours and edited.version <= self.max_version

@@ -178,3 +178,22 @@ def test_reloaded_member_that_reuses_a_version_sends_each_change():
         cluster.members = [member_with([KeyValue("k", value, version=1)])]
         _, op = cluster.answer(Syn(cluster_id="c")).delta
         assert (op.value, op.version) == (value, version)
+
+
+def test_unused_version_below_a_new_last_gc_version_is_kept():
+    member = member_with({"a": ""})
+    cluster = Membership("c", [member])
+    cluster.answer(Syn(cluster_id="c"))
+    member.key_values = [KeyValue("a", "survivor", version=5), KeyValue("b", "", version=12)]
+    member.last_gc_version = 10
+    assert [op.version for op in cluster.answer(Syn(cluster_id="c")).delta[1:]] == [5, 12]
+
+
+def test_removal_is_sent_if_the_user_only_raises_last_gc_version():
+    member = member_with({"a": "", "b": ""})
+    cluster = Membership("c", [member])
+    caught_up = cluster.answer(Syn(cluster_id="c")).digest
+    del member.keys[0]
+    member.last_gc_version = 5
+    node_op, key = cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta
+    assert (node_op.last_gc_version, node_op.from_version_excluded, key.key) == (5, 0, "b")
