@@ -15,10 +15,10 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate
-from operator import itemgetter
+from itertools import accumulate, pairwise
+from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -151,13 +151,11 @@ class Roles:
         providers.pop(_ANY_SERVICE, None)
         for service, members in providers.items():
             served_until = max(last_steady[service], last_steady[_ANY_SERVICE])
-            # A container that crashes starts again in the same pod, but a rollout creates a pod with a new address.
-            runs = Counter((member.node_id, member.address) for member in members)
+            restarted = _restarted_in_place(members)
             crashes = []
             for member in (member for member in members if member.is_gone and member.last > served_until):
-                keeps_restarting = runs[member.node_id, member.address] > 2
                 # A node that leaves for good while others carry on was replaced or scaled down.
-                if keeps_restarting or self._unserved([service], member.last, member.last + SECOND):
+                if member in restarted or self._unserved([service], member.last, member.last + SECOND):
                     crashes.append(member.last)
             if crashes and now - max(crashes) <= MAX_REPEAT_GAP and any(member.lived for member in members):
                 since = served_until or min(crashes)
@@ -211,6 +209,18 @@ def _services(member: Lifetime) -> Role:
     """Return a generation's services. Quickwit lists them in random order, and 0.8 writes ``control_plane``."""
     names = member.services[:_MAX_SERVICES_LENGTH].lower().replace("_", "-").replace(",", " ").split()
     return frozenset(names[:_MAX_SERVICES])
+
+
+def _restarted_in_place(members: Iterable[Lifetime]) -> set[Lifetime]:
+    """Return the generations before and after each restart in which a node kept its address.
+
+    A container that crashes starts again in the same pod, whereas a rollout creates a new pod with a new address.
+    """
+    restarted: set[Lifetime] = set()
+    for old, new in pairwise(sorted(members, key=attrgetter("node_id", "generation_id"))):
+        if (old.node_id, old.address) == (new.node_id, new.address):
+            restarted.update((old, new))
+    return restarted
 
 
 def _in_service(member: Lifetime) -> Iterator[Span]:

@@ -67,9 +67,9 @@ def test_short_runs_that_overlap_are_only_a_crash_loop_if_the_nodes_restart(name
     [
         pytest.param("12345678", 80, False, id="new addresses"),
         pytest.param("12341234", 80, False, id="addresses are reused later"),
-        pytest.param("12343678", 80, False, id="one pod crashes once"),
         pytest.param("12345678", 40, True, id="no pod serves in between"),
         pytest.param("12343434", 80, True, id="the new pods crash"),
+        pytest.param("12345656", 80, True, id="they have only just begun to crash"),
     ],
 )
 def test_repeated_rollouts_of_a_stateful_set_are_not_a_crash_loop_while_a_pod_serves(hosts, uptime, is_loop):
