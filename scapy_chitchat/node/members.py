@@ -117,7 +117,7 @@ class _Announced:
 
     def __init__(self, member: Member) -> None:
         self.member = member
-        self.max_version = 0
+        self.max_version = self.last_gc_version = 0
         initial_max = vars(member).get("_initial_max", member.max_version)
         self.keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
         """Copies of the keys in the last answer, by version."""
@@ -139,14 +139,15 @@ class _Announced:
         has_lost_key = any(key.key not in names and key.status == "Set" for key in self.keys.values())
         if has_lost_key:
             # Without a tombstone, the only way to remove a key is to make the nodes start over.
-            if member.last_gc_version <= self.max_version:
-                member.last_gc_version = latest + 1
-            member.max_version = max(member.max_version, member.last_gc_version)
+            if member.last_gc_version <= max(self.max_version, self.last_gc_version):
+                member.last_gc_version = member.max_version = max(latest, self.last_gc_version) + 1
+            member.max_version = max(member.max_version, self.max_version + 1)
         if keys != self.keys:
             member.max_version = max([member.max_version, *keys])
 
         self.member, self.keys = member, keys
         self.max_version = max(latest, member.max_version)
+        self.last_gc_version = max(self.last_gc_version, member.last_gc_version)
         self.used_versions.update(keys)
 
     def _needs_new_version(self, member: Member, edited: KeyValue) -> bool:

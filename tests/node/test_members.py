@@ -197,3 +197,16 @@ def test_removal_is_sent_if_the_user_only_raises_last_gc_version():
     member.last_gc_version = 5
     node_op, key = cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta
     assert (node_op.last_gc_version, node_op.from_version_excluded, key.key) == (5, 0, "b")
+
+
+def test_member_that_is_partway_through_a_reset_can_still_gain_and_lose_keys():
+    cluster = Membership("c", [member_with({"a": ""})])
+    digest = cluster.answer(Syn(cluster_id="c")).digest
+    # Each step has the member's versions, and the version after which the answer should start. 0 is a reset.
+    for versions, expected_start in [([4], 0), ([4, 5], 4), ([5], 0)]:
+        keys = [KeyValue(f"k{version}", "", version) for version in versions]
+        cluster.members = [member_with(keys, last_gc_version=9)]
+        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
+        node_op, key = answer.delta
+        assert (node_op.from_version_excluded, key.version) == (expected_start, versions[-1])
+        digest = answer.digest
