@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import gzip
 import json
+import logging
 import os
 import signal
 import subprocess
@@ -112,6 +113,14 @@ def udp_receiver() -> Iterator[UdpReceiver]:
     """A bound socket on a free port of 127.0.0.1, for the test to send to."""
     with UdpReceiver() as receiver:
         yield receiver
+
+
+@pytest.fixture
+def scapy_log(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> pytest.LogCaptureFixture:
+    """``caplog`` with all of Scapy's warnings. Normally, Scapy holds back those that an earlier test has caused too."""
+    monkeypatch.setattr("scapy.config.conf.warning_threshold", 0)
+    caplog.set_level(logging.WARNING, logger="scapy")
+    return caplog
 
 
 @pytest.fixture

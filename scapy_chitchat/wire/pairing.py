@@ -7,19 +7,35 @@ because a node may well respond to a request that we consider invalid, and the u
 Some cases depend on the other requests of the same ``sr()``. If it sends an invalid message and then a Syn, the
 SynAck belongs to the Syn, although the invalid message was first and matches anything. And on loopback, ``sr()`` also
 receives its own requests, which must not count as responses.
+
+Scapy doesn't check which port a response comes from. Unless ``conf.checkIPsrc`` is off, these rules do:
+
+    A response comes from                                 What we do
+    ----------------------------------------------------  ------------------------------------------------------
+    1. the port that we sent to                           Pair it.
+    2. another port, which the same sr() also sent to     Leave it for that request.
+    3. another port, after we overheard a request to it   Don't pair it. Another program is using our port, and
+       from our address and port, which wasn't ours       its peer would make a dead node look alive.
+    4. any other port                                     Pair it, and warn. A port mapping and a late response
+                                                          to an earlier call look the same.
 """
 
 from __future__ import annotations
 
 import inspect
+from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 from typing import NamedTuple, TypeVar
 
 from scapy.config import conf
+from scapy.error import log_runtime
 from scapy.packet import Packet, Raw
+from scapy.plist import QueryAnswer
 from scapy.volatile import VolatileValue
 
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.wire.draws import has_random_values
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.headers import ANSWERED_BY, VERSION_AT, looks_like_message, stated_type, version_of
@@ -27,6 +43,9 @@ from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import MAGIC, MessageType, ProtocolVersion
 
 _Enum = TypeVar("_Enum", MessageType, ProtocolVersion)
+_Endpoint = tuple[object, object]
+_Flow = tuple[_Endpoint | None, _Endpoint | None]
+"""A source and a destination, each with an IP address and a port."""
 
 _TYPES = {int(kind): kind for kind in MessageType}
 _VERSIONS = {int(version): version for version in ProtocolVersion}
@@ -56,17 +75,33 @@ class Header(NamedTuple):
         return self.type in expected
 
 
+class _Memory:
+    """What one ``sr()`` has learned. It must not outlive the call, since the next may use the ports differently."""
+
+    def __init__(self) -> None:
+        self.overheard: defaultdict[_Flow, deque[Packet]] = defaultdict(lambda: deque(maxlen=16))
+        """The latest requests that it has received. Comparing them with ours is slow, so we wait until it matters."""
+        self.foreign_flows: set[_Flow] = set()
+        self.warned_ports: set[tuple[int, int]] = set()
+
+
 class Exchange(NamedTuple):
     """What a running ``sr()`` knows while it looks for the request that a received packet belongs to."""
 
     received: Packet
     unanswered: list[Packet]
-    answered: list[Packet]
+    answered: list[QueryAnswer]
+    memory: _Memory
+
+    def requests(self) -> Iterator[Packet]:
+        """Yield the Chitchat layer of everything that has been sent so far."""
+        return map(_message_in, chain(self.unanswered, (pair.query for pair in self.answered)))
 
 
 def is_response(response: Packet, request: Packet) -> bool:
     """Return whether the Chitchat layer ``response`` may answer ``request``, the UDP payload of a sent packet."""
-    if conf.checkIPsrc and _is_from_another_port(response, request):
+    ports = _mismatched_ports(response, request)
+    if ports and _belongs_elsewhere(response, request):
         return False
     response_header = _header_of(response)
     request_header = _header_of(request)
@@ -76,27 +111,79 @@ def is_response(response: Packet, request: Packet) -> bool:
     is_loose_match = response_header.is_known and not request_header.is_known
     if is_loose_match and _has_exact_match(response):
         return False
-    return not _is_own_request(response, request)
-
-
-def _is_from_another_port(response: Packet, request: Packet) -> bool:
-    """Return whether ``response`` belongs to a request to another port, which Scapy doesn't check."""
-    source = getattr(response.underlayer, "sport", None)
-    destination = getattr(request.underlayer, "dport", None)
-    are_known = isinstance(source, int) and isinstance(destination, int)  # a port can be random, or a list
-    if not are_known or source == destination:
+    if _is_own_request(response, request):
         return False
+    if ports:
+        _warn_about(ports, response)
+    return True
+
+
+def overhear(message: Packet) -> None:
+    """Remember the Chitchat layer ``message`` if it's a request that a running ``sr()`` has just received."""
+    exchange = _running_exchange(message)
+    if exchange and _header_of(message).type in ANSWERED_BY:
+        exchange.memory.overheard[_source(message), _destination(message)].append(message)
+
+
+# --- ports ---
+
+
+def _mismatched_ports(response: Packet, request: Packet) -> tuple[int, int] | None:
+    """Return the port that ``request`` went to and the one that ``response`` came from, unless rule 1 applies."""
+    asked = getattr(request.underlayer, "dport", None)
+    answering = getattr(response.underlayer, "sport", None)
+    if not isinstance(asked, int) or not isinstance(answering, int):  # a port can be random, or a list
+        return None
+    return (asked, answering) if conf.checkIPsrc and asked != answering else None
+
+
+def _belongs_elsewhere(response: Packet, request: Packet) -> bool:
+    """Return whether rule 2 or rule 3 applies. Outside ``sr()``, we can't tell, so we assume that one does."""
     exchange = _running_exchange(response)
     if exchange is None:
         return True
-    # Behind a port mapping, a node answers from a port that we didn't send anything to.
     memo = vars(response)  # Scapy asks again for every unanswered request
-    if "_has_own_request" not in memo:
+    if "_belongs_elsewhere" not in memo:
         host, _ = _destination(request) or (None, None)
-        requests = map(_message_in, [*exchange.unanswered, *exchange.answered])
-        own_ports = [getattr(sent.underlayer, "sport", 0) for sent in requests if _destination(sent) == (host, source)]
-        memo["_has_own_request"] = getattr(response.underlayer, "dport", None) in own_ports
-    return bool(memo["_has_own_request"])
+        memo["_belongs_elsewhere"] = _is_foreign(response, exchange) or _has_own_request(response, host, exchange)
+    return bool(memo["_belongs_elsewhere"])
+
+
+def _has_own_request(response: Packet, host: object, exchange: Exchange) -> bool:
+    """Return whether we have also sent a request to the port on ``host`` that ``response`` came from."""
+    node = host, getattr(response.underlayer, "sport", None)
+    return any(_destination(sent) == node for sent in _requests_from_same_port(response, exchange))
+
+
+def _is_foreign(response: Packet, exchange: Exchange) -> bool:
+    """Return whether we have overheard another program's request that ``response`` may belong to."""
+    flow = _destination(response), _source(response)
+    memory = exchange.memory
+    while flow not in memory.foreign_flows and memory.overheard[flow]:
+        overheard = memory.overheard[flow].pop()
+        # Behind a port mapping, we may overhear our own request on its way to the other port.
+        if not any(_is_copy(overheard, sent) for sent in _requests_from_same_port(response, exchange)):
+            memory.foreign_flows.add(flow)
+    return flow in memory.foreign_flows
+
+
+def _requests_from_same_port(response: Packet, exchange: Exchange) -> Iterator[Packet]:
+    our_port = getattr(response.underlayer, "dport", None)
+    return (sent for sent in exchange.requests() if getattr(sent.underlayer, "sport", 0) == our_port)
+
+
+def _warn_about(ports: tuple[int, int], response: Packet) -> None:
+    exchange = _running_exchange(response)
+    if exchange and ports not in exchange.memory.warned_ports:
+        exchange.memory.warned_ports.add(ports)
+        log_runtime.warning(
+            "A chitchat request to port %d was answered from port %d. Unless there is a port mapping, that response "
+            "was meant for another request, so send from another source port.",
+            *ports,
+        )
+
+
+# --- headers ---
 
 
 def _header_of(message: Packet) -> Header:
@@ -159,9 +246,11 @@ def _running_exchange(response: Packet) -> Exchange | None:
     with suppress(KeyError, AttributeError):  # if Scapy renames these, the oldest request that fits wins
         handler = frame.f_locals["self"]
         received = frame.f_locals["r"]
-        unanswered = frame.f_locals["hlst"]
+        unanswered = frame.f_locals.get("hlst", [])  # Scapy only looks these up after calling hashret()
         if any(layer is response for layer in received.iterpayloads()):
-            return Exchange(received, unanswered, [pair.query for pair in handler.ans])
+            if not hasattr(handler, "_chitchat_memory"):
+                handler._chitchat_memory = _Memory()
+            return Exchange(received, unanswered, handler.ans, handler._chitchat_memory)
     return None
 
 
@@ -202,22 +291,29 @@ def _is_own_request(received: Packet, request: Packet) -> bool:
     exchange = _running_exchange(received)
     if exchange is None:
         return _is_copy(received, request)
-    sent = map(_message_in, [*exchange.unanswered, *exchange.answered])
-    if not any(_is_copy(received, message) for message in sent):
+    if not any(_is_copy(received, sent) for sent in exchange.requests()):
         return False
     vars(received)["_is_own_request"] = True  # Scapy is about to ask again for every other unanswered request
     return True
 
 
-def _destination(message: Packet) -> tuple[object, object] | None:
-    """Return the IP address and UDP port that a message is sent to, or None if it has no layers below it."""
+def _source(message: Packet) -> _Endpoint | None:
+    return _endpoint(message, "src", "sport")
+
+
+def _destination(message: Packet) -> _Endpoint | None:
+    return _endpoint(message, "dst", "dport")
+
+
+def _endpoint(message: Packet, address_field: str, port_field: str) -> _Endpoint | None:
+    """Return an IP address and a UDP port from the layers below a message, or None if there aren't any."""
     udp = message.underlayer
     if udp is None:
         return None
     ip = udp.underlayer
     while ip is not None and "dst" not in ip.fieldtype:  # skip IPv6 extension headers
         ip = ip.underlayer
-    return getattr(ip, "dst", None), getattr(udp, "dport", None)
+    return getattr(ip, address_field, None), getattr(udp, port_field, None)
 
 
 def _is_copy(received: Packet, request: Packet) -> bool:
@@ -233,9 +329,12 @@ def _is_copy(received: Packet, request: Packet) -> bool:
     if _is_random(request):
         return True  # we can't know what was drawn, and it's worse to mistake a request for a response
     try:
-        return request.do_build() == received.do_build()  # unlike bytes(), this leaves out a frame's padding
+        sent, seen = request.do_build(), received.do_build()  # unlike bytes(), this leaves out a frame's padding
     except UnbuildableError:
         return False
+    # We may only have the first IP fragment, but its UDP header still has the full length.
+    has_same_length = len(seen) == len(sent) or getattr(received.underlayer, "len", None) == UDP_HEADER_SIZE + len(sent)
+    return has_same_length and sent.startswith(seen)
 
 
 def _is_random(message: Packet) -> bool:

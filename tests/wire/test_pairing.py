@@ -8,7 +8,7 @@ from itertools import permutations
 import pytest
 from scapy.automaton import ObjectPipe
 from scapy.config import conf
-from scapy.layers.inet import IP, UDP
+from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrDestOpt
 from scapy.packet import Raw, fuzz
 from scapy.sendrecv import sndrcv
@@ -177,3 +177,73 @@ def test_response_through_a_port_mapping_is_paired_unless_another_request_went_t
     response = IPV4 / UDP(sport=NODE_PORT, dport=OUR_PORT) / syn_ack(version=0)
     assert run_sr([mapped, unrelated], [response]) == [(0, bytes(response[Chitchat]))]
     assert run_sr([mapped, direct], [response, response]) == [(1, bytes(response[Chitchat]))]
+
+
+# --- responses from another port ---
+
+MAPPED_PORT = 17280
+
+
+def to_port(port, message, ip=IPV4, sport=OUR_PORT):
+    return ip / UDP(sport=sport, dport=port) / message
+
+
+def from_node(message, ip=IPV4):
+    return ip / UDP(sport=NODE_PORT, dport=OUR_PORT) / message
+
+
+@pytest.mark.parametrize("ip", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize(
+    "make_request",
+    [
+        lambda: syn(0),
+        lambda: Raw(bytes(syn(0))),
+        lambda: Raw(b"junk"),
+        lambda: next(iter(Chitchat() / fuzz(ChitchatSyn()))),
+    ],
+    ids=["layer", "raw", "junk", "fuzzed"],
+)
+def test_response_to_another_program_on_our_port_is_not_paired(scapy_log, make_request, ip):
+    foreign = to_port(NODE_PORT, syn(0, cluster_id="foreign"), ip)
+    assert run_sr([to_port(MAPPED_PORT, make_request(), ip)], [foreign, from_node(syn_ack(), ip)], ip) == []
+    assert scapy_log.messages == []
+
+
+LARGE_SYN = syn(0, cluster_id="x" * 3000)
+
+
+@pytest.mark.parametrize(
+    "overheard",
+    [
+        pytest.param(to_port(NODE_PORT, LARGE_SYN), id="our own request"),
+        pytest.param(fragment(to_port(NODE_PORT, LARGE_SYN))[0], id="the first fragment of our own request"),
+        pytest.param(to_port(NODE_PORT, syn(0), IP(src="127.0.0.9", dst="127.0.0.1")), id="from another address"),
+        pytest.param(to_port(NODE_PORT, syn(0), sport=OUR_PORT + 2), id="from another port"),
+        pytest.param(to_port(NODE_PORT, syn(0), IP(src="127.0.0.1", dst="127.0.0.9")), id="to another address"),
+        pytest.param(to_port(NODE_PORT, Chitchat() / ChitchatAck()), id="not a request"),
+    ],
+)
+def test_response_through_a_port_mapping_is_paired_despite_unrelated_traffic(overheard):
+    assert run_sr([to_port(MAPPED_PORT, LARGE_SYN)], [overheard, from_node(syn_ack())]) == [(0, bytes(syn_ack()))]
+
+
+def test_overheard_request_is_forgotten_when_sr_returns():
+    request, response = to_port(MAPPED_PORT, syn(0)), from_node(syn_ack())
+    assert run_sr([request], [to_port(NODE_PORT, syn(0, cluster_id="foreign")), response]) == []
+    assert run_sr([request], [response]) == [(0, bytes(syn_ack()))]
+
+
+def test_each_sr_warns_once_per_pair_of_ports(scapy_log):
+    ports = [MAPPED_PORT, MAPPED_PORT, MAPPED_PORT + 1]
+    for _ in range(2):
+        assert len(run_sr([to_port(port, syn(0)) for port in ports], [from_node(syn_ack())] * 3)) == 3
+    expected = [f"A chitchat request to port {port} was answered from port {NODE_PORT}" for port in ports[1:]]
+    assert [warning.partition(".")[0] for warning in scapy_log.messages] == expected * 2
+
+
+def test_any_port_can_answer_without_a_warning_if_source_checks_are_off(scapy_log, monkeypatch):
+    monkeypatch.setattr(conf, "checkIPsrc", False)
+    foreign = to_port(NODE_PORT, syn(0, cluster_id="foreign"))
+    request = to_port(7282, syn(0))  # on a port that isn't bound, it would come back as Raw, which answers anything
+    assert run_sr([request], [foreign, from_node(syn_ack())]) == [(0, bytes(syn_ack()))]
+    assert scapy_log.messages == []
