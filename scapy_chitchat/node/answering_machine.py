@@ -31,11 +31,13 @@ from scapy_chitchat.net.udp import LARGEST_DATAGRAM, udp_socket
 from scapy_chitchat.node.members import FORMAT, Membership
 from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.base import JsonObject
-from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.classes import BadCluster, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import MAX_U64, UDP_PORTS, MessageType
+
+_LOG = logging.getLogger("scapy.runtime")
 
 
 class GossipSocket(SuperSocket):
@@ -104,9 +106,15 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
 
     Each Syn increments the heartbeat of every member, so real nodes see them as alive. If you pass a ``Membership``,
     you can edit its members while the machine is running, and the next reply will reflect your changes. A key that
-    you add or edit gets the next version, unless you give it an unused one yourself. Removing a key makes nodes fetch
-    the whole member again, so set its ``status`` to ``Delete`` to simulate an ordinary deletion. Keep using the same
-    ``Membership``, because a new one doesn't know which versions the nodes already have.
+    you add or edit gets the next version, unless you give it an unused one yourself. Without ``allow_remote``, a member
+    that you add with a non-loopback address is left out, with a warning.
+
+    Removing a key makes nodes fetch the whole member again, which can give other keys new versions. If that takes
+    several datagrams, a node may get the key back from a peer. Set the key's ``status`` to ``Delete`` instead to
+    simulate an ordinary deletion.
+
+    Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It also
+    remembers that for at least the last 100 members that you took out, but only for four generations of each node.
 
     The machine never starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest
     lists your member.
@@ -127,6 +135,7 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
             )
         self.allow_remote = allow_remote
         self._last: Packet | None = None
+        self._left_out: set[str] = set()
 
     def is_request(self, req: Packet) -> bool:
         """Return True if a packet is a Syn to one of the members."""
@@ -143,7 +152,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
             return False
         self._last = req
         addresses = {member.gossip_advertise_addr for member in self.cluster.members}
-        return join_address(ip.dst, req[UDP].dport) in addresses
+        address = join_address(ip.dst, req[UDP].dport)
+        return address in addresses and (self.allow_remote or stays_here(address))
 
     def make_reply(self, req: Packet) -> Any:  # Packet | None, but Scapy's signature doesn't allow None
         """Return the packet that answers a Syn, or None if a node would refuse the Syn."""
@@ -154,7 +164,21 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
         for member in self.cluster.members:
             member.heartbeat = min(member.heartbeat + 1, MAX_U64)
         headers = type(ip)(src=ip.dst, dst=ip.src) / UDP(sport=req[UDP].dport, dport=req[UDP].sport)
-        return headers / Chitchat(encode(self.cluster.answer(syn)))
+        return headers / Chitchat(encode(self._answer(syn)))
+
+    def _answer(self, syn: Syn) -> SynAck | BadCluster:
+        """Return the cluster's answer, without any remote members that were added after ``parse_options``."""
+        answer = self.cluster.answer(syn)
+        if self.allow_remote or isinstance(answer, BadCluster):
+            return answer
+        remote = {entry.gossip_advertise_addr for entry in answer.digest if not stays_here(entry.gossip_advertise_addr)}
+        if new := ", ".join(sorted(remote - self._left_out)):  # raising an exception would close the socket
+            _LOG.warning("leaving out the members at %s, which nodes would gossip with: see allow_remote", new)
+        self._left_out = remote
+        if not remote:
+            return answer
+        local = [member for member in self.cluster.members if stays_here(member.gossip_advertise_addr)]
+        return self.cluster._answer_with(local, syn)
 
     def send_reply(self, reply: Packet, send_function: Callable[..., object] | None = None) -> None:
         """Send the answer through the node's ``opened_socket``. Without one, call ``send_function`` with IP packets.
@@ -169,7 +193,7 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
                 (send_function or send)(_fragments(reply), verbose=0)
         except OSError as error:
             where = join_address(_ip(reply).dst, reply[UDP].dport)
-            logging.getLogger("scapy.runtime").warning("no answer to %s: %s", where, error.strerror or error)
+            _LOG.warning("no answer to %s: %s", where, error.strerror or error)
 
     def print_reply(self, req: Packet, reply: Packet) -> None:
         """Print a line with the summaries of the Syn and of the answer."""

@@ -14,11 +14,12 @@ values. ``probe --json`` adds ``"format": "scapy-chitchat.cluster 1"`` next to c
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from copy import copy
+from functools import cached_property
 
 import msgspec
 
 from scapy_chitchat.deprecated import MemberIdentity
+from scapy_chitchat.node.versions import ClusterHistory
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import (
     BadCluster,
@@ -51,6 +52,9 @@ class KeyValue(msgspec.Struct, dict=True):
     status: str = "Set"
     """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
 
+    # The last version that we gave the key. An annotation would make this a field, and put it in the JSON.
+    _assigned = 0
+
     def __reduce__(self) -> tuple[object, ...]:
         """Make deep copies and pickles remember whether we assigned the version."""
         return *super().__reduce__(), vars(self) or None
@@ -77,16 +81,20 @@ class Member(msgspec.Struct, MemberIdentity, dict=True):
     key_values: list[KeyValue] | dict[str, str] = msgspec.field(default_factory=list)
     """The member's keys. If you pass a dict of names and values, it is converted to a list."""
 
+    _initial_max = 0  # what max_version was when the member was created
+
     def __post_init__(self) -> None:
+        reuses_our_versions = any(0 < key._assigned == key.version for key in self.keys)
         version = 0
         for key in self.keys:
             if not key.version:
-                key.version = vars(key)["_assigned"] = version + 1  # unlike the user's versions, ours may be replaced
+                key.version = key._assigned = version + 1
             version = max(version, key.version)
-        if len({key.version for key in self.keys}) < len(self.keys):
+        # The user can't know which versions an earlier member gave its keys, so the next answer resolves such a clash.
+        checked = [key.version for key in self.keys if not (reuses_our_versions and key._assigned == key.version)]
+        if len(set(checked)) < len(checked):
             raise ValueError(f"two keys of {self.node_id!r} have the same version")
-        self.max_version = max(self.max_version, version)
-        vars(self)["_initial_max"] = self.max_version  # any key beyond this was added later
+        self._initial_max = self.max_version = max(self.max_version, version)
         item_bytes(self.digest_entry(), ProtocolVersion.V0)  # raises ValueError for what cannot be sent
         for key in self.keys:
             item_bytes(KeyValueOp(key.key, key.value, key.version, key.status), ProtocolVersion.V0)
@@ -109,56 +117,6 @@ class Member(msgspec.Struct, MemberIdentity, dict=True):
         return NodeDigest(*self.chitchat_id, self.heartbeat, self.last_gc_version, self.max_version)
 
 
-class _Announced:
-    """What our answers have said about one member.
-
-    A node only asks for versions that it doesn't have, so anything that the user edits needs a new version.
-    """
-
-    def __init__(self, member: Member) -> None:
-        self.member = member
-        self.max_version = self.last_gc_version = 0
-        initial_max = vars(member).get("_initial_max", member.max_version)
-        self.keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
-        """Copies of the keys in the last answer, by version."""
-        self.used_versions = set(self.keys)
-
-    def update(self, member: Member) -> None:
-        """Give new versions to the edits since the last answer. ``member`` may be a replacement for the original."""
-        latest = max(self.max_version, member.max_version, *(key.version for key in member.keys))
-        keys: dict[int, KeyValue] = {}
-        for key in member.keys:
-            snapshot = copy(key)  # another thread may be editing the key
-            is_edited = snapshot != self.keys.get(snapshot.version)
-            if is_edited and self._needs_new_version(member, key):
-                latest += 1
-                key.version = snapshot.version = vars(key)["_assigned"] = latest
-            keys[snapshot.version] = snapshot
-
-        names = {key.key for key in keys.values()}
-        has_lost_key = any(key.key not in names and key.status == "Set" for key in self.keys.values())
-        if has_lost_key:
-            # Without a tombstone, the only way to remove a key is to make the nodes start over.
-            if member.last_gc_version <= max(self.max_version, self.last_gc_version):
-                member.last_gc_version = member.max_version = max(latest, self.last_gc_version) + 1
-            member.max_version = max(member.max_version, self.max_version + 1)
-        if keys != self.keys:
-            member.max_version = max([member.max_version, *keys])
-
-        self.member, self.keys = member, keys
-        self.max_version = max(latest, member.max_version)
-        self.last_gc_version = max(self.last_gc_version, member.last_gc_version)
-        self.used_versions.update(keys)
-
-    def _needs_new_version(self, member: Member, edited: KeyValue) -> bool:
-        if edited.version <= 0 or edited.version in self.used_versions:
-            return True
-        if member is self.member and edited.version <= min(member.last_gc_version, self.max_version):
-            return True  # a removal takes up a version too
-        is_ours = vars(edited).get("_assigned") == edited.version
-        return is_ours and edited.version <= self.max_version
-
-
 class Membership(msgspec.Struct, dict=True):
     """One node's view of a cluster."""
 
@@ -179,18 +137,19 @@ class Membership(msgspec.Struct, dict=True):
         """Return the answer to a Syn: a SynAck with as many of the sender's missing changes as fit, or BadCluster."""
         if syn.cluster_id != self.cluster_id:
             return BadCluster(syn.version)
-        announced = vars(self).setdefault("_announced", {})  # not a field, which would end up in the JSON
-        for identity, member in {member.chitchat_id: member for member in self.members}.items():
-            if identity not in announced:
-                announced[identity] = _Announced(member)
-            announced[identity].update(member)
-        digest = tuple(sorted((member.digest_entry() for member in self.members), key=sort_key))
+        return self._answer_with(list(self.members), syn)
+
+    @cached_property
+    def _history(self) -> ClusterHistory:
+        return ClusterHistory()
+
+    def _answer_with(self, members: list[Member], syn: Syn) -> SynAck:
+        announced = self._history.announce(members)
+        digest = tuple(sorted((member.digest_entry() for member in members), key=sort_key))
         empty = SynAck(syn.version, digest=digest)
         room = MAX_DATAGRAM - len(encode(empty))
         known = {id_of(entry): entry for entry in syn.digest}
-        operations = (
-            op for member in self.members for op in _missing_operations(member, known.get(member.chitchat_id))
-        )
+        operations = (op for member in announced for op in _missing_operations(member, known.get(member.chitchat_id)))
         return msgspec.structs.replace(empty, delta=tuple(_fitting(operations, room, syn.version)))
 
 

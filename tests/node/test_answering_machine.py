@@ -126,6 +126,24 @@ def test_members_with_remote_addresses_need_allow_remote():
     assert len(ChitchatNode_am(cluster=cluster, allow_remote=True).cluster.members) == 3
 
 
+@pytest.mark.parametrize("allow_remote", [False, True])
+def test_remote_member_that_is_added_later_needs_allow_remote(allow_remote, scapy_log):
+    local = Member("local", "127.0.0.1:7280", key_values={"k": "old"})
+    machine = ChitchatNode_am(cluster=Membership("test", [local]), allow_remote=allow_remote)
+    syn_ack_from(machine)
+    machine.cluster.members.insert(0, Member("remote", "192.0.2.1:7280", key_values={"k": "v"}))
+    local.keys[0].value = "new"
+
+    expected = {"local", "remote"} if allow_remote else {"local"}
+    for _ in range(2):
+        answer = syn_ack_from(machine)
+        assert {entry.node_id for entry in answer.digest} == expected
+        assert {op.node_id for op in answer.delta if isinstance(op, NodeOp)} == expected
+        assert (answer.delta[-1].value, answer.delta[-1].version) == ("new", 2)
+    assert machine.is_request(request(dst="192.0.2.1")) is allow_remote
+    assert scapy_log.text.count("192.0.2.1:7280") == (0 if allow_remote else 1)
+
+
 # --- which packets are answered ---
 
 

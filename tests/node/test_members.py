@@ -3,7 +3,6 @@
 
 import json
 import re
-from copy import deepcopy
 
 import pytest
 
@@ -119,94 +118,3 @@ def test_answer_is_truncated_where_a_real_node_would_truncate_it(excess_bytes, e
 def test_answer_continues_for_a_sender_that_has_already_started_over():
     entry = member_entry(max_version=4, last_gc_version=8)
     assert answer_about(member_with_three_keys(last_gc_version=8), entry).delta[0].from_version_excluded == 4
-
-
-# --- editing members ---
-
-
-@pytest.mark.parametrize(("version", "expected"), [(4, 10), (0, 10), (6, 10), (50, 50), (5, 5)])
-def test_edited_key_gets_the_next_version_unless_the_user_chose_a_free_one(version, expected):
-    member = member_with_three_keys()
-    cluster = Membership("c", [member])
-    cluster.answer(Syn(cluster_id="c"))
-    member.keys[0].value, member.keys[0].version = "new", version
-    for _ in range(2):
-        answer = cluster.answer(Syn(cluster_id="c"))
-        assert {op.key: op.version for op in answer.delta[1:]} == {"k4": expected, "k6": 6, "k9": 9}
-        assert answer.digest[0].max_version == max(expected, 9)
-
-
-def test_key_with_the_version_that_a_removal_used_up_is_still_sent():
-    member = member_with({"a": "", "b": ""})
-    cluster = Membership("c", [member])
-    for _ in range(2):
-        caught_up = cluster.answer(Syn(cluster_id="c")).digest
-        member.key_values = member.keys[:1]
-    member.keys.append(KeyValue("c", "", version=3))
-    assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta[1:]] == ["c"]
-
-
-@pytest.mark.parametrize("stale", [1, 3])
-def test_deliberately_stale_versions_are_sent_as_they_are(stale):
-    cluster = Membership("c", [member_with([KeyValue("a", "new", version=9)])])
-    cluster.members[0].max_version = 8
-    assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
-    cluster.members[0] = member_with([KeyValue("a", "old", version=stale)])
-    assert cluster.answer(Syn(cluster_id="c")).delta[1].version == stale
-
-
-@pytest.mark.parametrize("prepare", [lambda member: member, deepcopy], ids=["same", "copy"])
-def test_switching_between_prepared_members_sends_each_change(prepare):
-    cluster = Membership("c")
-    digest = ()
-    for member in [member_with({"a": "up"}), member_with({"a": "down"})] * 2:
-        cluster.members = [prepare(member)]
-        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
-        assert [op.value for op in answer.delta[1:]] == [member.keys[0].value]
-        digest = answer.digest
-
-
-def test_key_that_is_added_before_the_first_answer_raises_max_version():
-    member = member_with([])
-    member.keys.append(KeyValue("a", "", version=2))
-    assert answer_about(member).digest[0].max_version == 2
-
-
-def test_reloaded_member_that_reuses_a_version_sends_each_change():
-    cluster = Membership("c")
-    for version, value in enumerate("abcd", 1):
-        cluster.members = [member_with([KeyValue("k", value, version=1)])]
-        _, op = cluster.answer(Syn(cluster_id="c")).delta
-        assert (op.value, op.version) == (value, version)
-
-
-def test_unused_version_below_a_new_last_gc_version_is_kept():
-    member = member_with({"a": ""})
-    cluster = Membership("c", [member])
-    cluster.answer(Syn(cluster_id="c"))
-    member.key_values = [KeyValue("a", "survivor", version=5), KeyValue("b", "", version=12)]
-    member.last_gc_version = 10
-    assert [op.version for op in cluster.answer(Syn(cluster_id="c")).delta[1:]] == [5, 12]
-
-
-def test_removal_is_sent_if_the_user_only_raises_last_gc_version():
-    member = member_with({"a": "", "b": ""})
-    cluster = Membership("c", [member])
-    caught_up = cluster.answer(Syn(cluster_id="c")).digest
-    del member.keys[0]
-    member.last_gc_version = 5
-    node_op, key = cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta
-    assert (node_op.last_gc_version, node_op.from_version_excluded, key.key) == (5, 0, "b")
-
-
-def test_member_that_is_partway_through_a_reset_can_still_gain_and_lose_keys():
-    cluster = Membership("c", [member_with({"a": ""})])
-    digest = cluster.answer(Syn(cluster_id="c")).digest
-    # Each step has the member's versions, and the version after which the answer should start. 0 is a reset.
-    for versions, expected_start in [([4], 0), ([4, 5], 4), ([5], 0)]:
-        keys = [KeyValue(f"k{version}", "", version) for version in versions]
-        cluster.members = [member_with(keys, last_gc_version=9)]
-        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
-        node_op, key = answer.delta
-        assert (node_op.from_version_excluded, key.version) == (expected_start, versions[-1])
-        digest = answer.digest

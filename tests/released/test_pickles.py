@@ -4,9 +4,10 @@
 import pickle
 from dataclasses import asdict
 
+import pytest
 from scapy.layers.inet import IP, UDP
 
-from scapy_chitchat import read_messages
+from scapy_chitchat import Member, Membership, SynRecord, read_messages
 from scapy_chitchat.capture import Counters
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.released import RELEASED_FOLDER
@@ -35,3 +36,13 @@ def test_unpickled_rewriting_keeps_its_loopback_addresses():
     # The new address comes first, so it would get 127.1.0.2 if the pickle had lost the mapping of 10.0.0.1.
     assert rewriting.address("10.0.0.2:7280") == "127.1.0.3:7280"
     assert rewriting.address("10.0.0.1:7280") == "127.1.0.2:7280"
+
+
+@pytest.mark.parametrize("release", ["1.3.0", "1.4.0"])
+def test_unpickled_membership_is_complete_and_delivers_edits(release):
+    cluster = unpickle(f"membership-{release}")
+    assert cluster == Membership("c", [Member("n", "127.0.0.1:7280", key_values={"a": "1", "b": "2"})])
+    caught_up = cluster.answer(SynRecord(cluster_id="c")).digest
+    cluster.members[0].keys[0].value = "edited"
+    _, op = cluster.answer(SynRecord(cluster_id="c", digest=caught_up)).delta
+    assert (op.key, op.value, op.version) == ("a", "edited", 3)

@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests which versions the edits to a simulated member get. test_edit_scripts.py tries random ones."""
+
+import gc
+from copy import deepcopy
+
+import pytest
+
+from scapy_chitchat.node.members import KeyValue, Member, Membership
+from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.wire.protocol import MAX_U64
+from tests.support.call_counts import count_calls
+from tests.support.model_node import ModelNode
+from tests.support.releases import NEWEST
+from tests.support.replaying import MEMBER_ID
+
+
+def member_with(key_values, **fields):
+    return Member(**MEMBER_ID._asdict(), key_values=key_values, **fields)
+
+
+def gossip(node, cluster):
+    """Have a model of a node fetch what it's missing, and return the values that it then has."""
+    node.receive(cluster.answer(Syn(cluster_id="c", digest=node.digest())))
+    return {key: value for key, (value, _) in node.replicas[MEMBER_ID].live_keys().items()}
+
+
+def announced(member):
+    """Return a cluster with one member, and a node that is up to date with it."""
+    cluster, node = Membership("c", [member]), ModelNode(NEWEST)
+    gossip(node, cluster)
+    return cluster, node
+
+
+# --- new and edited keys ---
+
+
+@pytest.mark.parametrize(("version", "expected"), [(4, 10), (0, 10), (6, 10), (50, 50), (5, 5)])
+def test_edited_key_gets_the_next_version_unless_the_user_chose_a_free_one(version, expected):
+    member = member_with([KeyValue(f"k{version}", "v", version) for version in (4, 6, 9)])
+    cluster = Membership("c", [member])
+    cluster.answer(Syn(cluster_id="c"))
+    member.keys[0].value, member.keys[0].version = "new", version
+    for _ in range(2):
+        answer = cluster.answer(Syn(cluster_id="c"))
+        assert {op.key: op.version for op in answer.delta[1:]} == {"k4": expected, "k6": 6, "k9": 9}
+        assert answer.digest[0].max_version == max(expected, 9)
+
+
+def test_key_with_the_version_that_a_removal_used_up_is_still_sent():
+    member = member_with({"a": "", "b": ""})
+    cluster = Membership("c", [member])
+    for _ in range(2):
+        caught_up = cluster.answer(Syn(cluster_id="c")).digest
+        member.key_values = member.keys[:1]
+    member.keys.append(KeyValue("c", "", version=3))
+    assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta[1:]] == ["c"]
+
+
+@pytest.mark.parametrize("stale", [1, 3])
+def test_deliberately_stale_versions_are_sent_as_they_are(stale):
+    cluster = Membership("c", [member_with([KeyValue("a", "new", version=9)])])
+    cluster.members[0].max_version = 8
+    assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
+    cluster.members[0] = member_with([KeyValue("a", "old", version=stale)])
+    assert cluster.answer(Syn(cluster_id="c")).delta[1].version == stale
+
+
+@pytest.mark.parametrize("prepare", [lambda member: member, deepcopy], ids=["same", "copy"])
+def test_switching_between_prepared_members_sends_each_change(prepare):
+    cluster = Membership("c")
+    digest = ()
+    for member in [member_with({"a": "up"}), member_with({"a": "down"})] * 2:
+        cluster.members = [prepare(member)]
+        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
+        assert [op.value for op in answer.delta[1:]] == [member.keys[0].value]
+        digest = answer.digest
+
+
+def test_key_that_is_added_before_the_first_answer_raises_max_version():
+    member = member_with([])
+    member.keys.append(KeyValue("a", "", version=2))
+    assert Membership("c", [member]).answer(Syn(cluster_id="c")).digest[0].max_version == 2
+
+
+def test_reloaded_member_that_reuses_a_version_sends_each_change():
+    cluster = Membership("c")
+    for version, value in enumerate("abcd", 1):
+        cluster.members = [member_with([KeyValue("k", value, version=1)])]
+        _, op = cluster.answer(Syn(cluster_id="c")).delta
+        assert (op.value, op.version) == (value, version)
+
+
+def test_unused_version_below_a_new_last_gc_version_is_kept():
+    member = member_with({"a": ""})
+    cluster = Membership("c", [member])
+    cluster.answer(Syn(cluster_id="c"))
+    member.key_values = [KeyValue("a", "survivor", version=5), KeyValue("b", "", version=12)]
+    member.last_gc_version = 10
+    assert [op.version for op in cluster.answer(Syn(cluster_id="c")).delta[1:]] == [5, 12]
+
+
+def test_removal_is_sent_if_the_user_only_raises_last_gc_version():
+    member = member_with({"a": "", "b": ""})
+    cluster = Membership("c", [member])
+    caught_up = cluster.answer(Syn(cluster_id="c")).digest
+    del member.keys[0]
+    member.last_gc_version = 5
+    node_op, key = cluster.answer(Syn(cluster_id="c", digest=caught_up)).delta
+    assert (node_op.last_gc_version, node_op.from_version_excluded, key.key) == (5, 0, "b")
+
+
+def test_member_that_is_partway_through_a_reset_can_still_gain_and_lose_keys():
+    cluster = Membership("c", [member_with({"a": ""})])
+    digest = cluster.answer(Syn(cluster_id="c")).digest
+    # Each step has the member's versions, and the version after which the answer should start. 0 is a reset.
+    for versions, expected_start in [([4], 0), ([4, 5], 4), ([5], 0)]:
+        keys = [KeyValue(f"k{version}", "", version) for version in versions]
+        cluster.members = [member_with(keys, last_gc_version=9)]
+        answer = cluster.answer(Syn(cluster_id="c", digest=digest))
+        node_op, key = answer.delta
+        assert (node_op.from_version_excluded, key.version) == (expected_start, versions[-1])
+        digest = answer.digest
+
+
+def test_key_gets_a_new_version_if_its_own_was_already_announced_as_max_version():
+    member = member_with({"a": "old"})
+    cluster, node = announced(member)
+    member.max_version += 1
+    gossip(node, cluster)
+    member.keys[0].value, member.keys[0].version = "new", member.max_version
+    assert gossip(node, cluster) == {"a": "new"}
+
+
+def test_two_keys_with_the_same_unused_version_are_both_sent():
+    member = member_with([])
+    cluster, node = announced(member)
+    member.keys.extend([KeyValue("a", "1", version=7), KeyValue("b", "2", version=7)])
+    assert gossip(node, cluster) == {"a": "1", "b": "2"}
+
+
+def test_deletion_gets_a_version_above_last_gc_version():
+    member = member_with([KeyValue("a", "", version=4)], last_gc_version=9)
+    cluster, node = announced(member)
+    member.keys[0].status = "Delete"
+    assert gossip(node, cluster) == {}
+
+
+def test_rebuilt_member_only_sends_the_keys_that_have_changed():
+    cluster, node = announced(member_with({"a": "old", "b": "old"}))
+    cluster.members = [member_with({"a": "new", "b": "old"})]
+    gossip(node, cluster)
+    cluster.members = [member_with({"a": "new", "b": "new"})]
+    assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=node.digest())).delta[1:]] == ["b"]
+
+
+# --- removed keys ---
+
+
+def test_removal_keeps_the_keys_that_are_expiring():
+    member = member_with([KeyValue("a", ""), KeyValue("b", "2", status="DeleteAfterTtl"), KeyValue("c", "3")])
+    cluster, node = announced(member)
+    del member.keys[0]
+    assert gossip(node, cluster) == {"b": "2", "c": "3"}
+
+
+@pytest.mark.parametrize("status", ["Set", "DeleteAfterTtl", "Delete"])
+def test_removed_key_disappears_from_a_node_that_missed_its_last_change(status):
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node = announced(member)
+    member.keys[0].status = status
+    gossip(ModelNode(NEWEST), cluster)
+    del member.keys[0]
+    assert gossip(node, cluster) == {"b": "2"}
+
+
+@pytest.mark.parametrize("status", ["DeleteAfterTtl", "Delete"])
+def test_garbage_collection_by_the_user_does_not_make_nodes_start_over(status):
+    member = member_with([KeyValue("a", "", status=status), KeyValue("b", "")])
+    cluster, node = announced(member)
+    del member.keys[0]
+    member.last_gc_version = 1
+    assert cluster.answer(Syn(cluster_id="c", digest=node.digest())).delta == ()
+
+
+def test_rebuilt_member_delivers_a_removal_and_the_edits_after_it():
+    task, state = KeyValue("task", "", version=1), KeyValue("state", "starting", version=2)
+    cluster, prompt_node = announced(member_with([task, state]))
+    late_node = deepcopy(prompt_node)
+    ready, role = KeyValue("state", "ready", version=3), KeyValue("role", "indexer", version=4)
+    for keys in [state], [ready], [ready, role]:
+        expected = {key.key: key.value for key in keys}
+        for node in prompt_node, deepcopy(late_node):
+            cluster.members = [member_with(keys)]
+            assert gossip(node, cluster) == expected
+
+
+@pytest.mark.parametrize("release", ["0.9", NEWEST])
+def test_node_does_not_get_a_removed_key_back_from_a_peer(release):
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node, peer = Membership("c", [member]), ModelNode(release), ModelNode(release)
+    gossip(node, cluster)
+    gossip(peer, cluster)
+    del member.keys[1]
+    gossip(node, cluster)
+    node.gossip_with(peer)
+    assert gossip(node, cluster) == {"a": "1"}
+
+
+# --- limits ---
+
+
+@pytest.mark.parametrize("versions_left", range(4))
+def test_answers_stay_valid_when_the_versions_run_out(versions_left, scapy_log):
+    expiring = KeyValue("expiring", "kept", status="DeleteAfterTtl")
+    member = member_with([expiring, KeyValue("removed", ""), KeyValue("k", "old", MAX_U64 - versions_left)])
+    cluster, node = announced(member)
+    del member.keys[1]
+    for value in "abcd":
+        member.keys[1].value = value
+        assert gossip(node, cluster)["expiring"] == "kept"
+        assert gossip(ModelNode(NEWEST), cluster) == {"expiring": "kept", "k": value}
+    assert "has run out of versions" in scapy_log.text
+
+
+def test_answer_to_a_node_that_is_up_to_date_makes_no_calls_per_key():
+    def calls_with(key_count):
+        cluster, node = announced(member_with({str(number): "" for number in range(key_count)}))
+        return count_calls(cluster.answer, Syn(cluster_id="c", digest=node.digest()))
+
+    assert calls_with(1000) == calls_with(1)
+
+
+@pytest.mark.parametrize(("keeps_name", "limit"), [(True, 5), (False, 101)])
+def test_generations_that_are_long_gone_are_forgotten(keeps_name, limit):
+    cluster = Membership("c")
+    for generation in range(300):
+        node_id = "short-lived" if keeps_name else f"short-lived-{generation}"
+        cluster.members = [Member(node_id, "127.0.0.1:7280", generation)]
+        cluster.answer(Syn(cluster_id="c"))
+    gc.collect()
+    remembered = [item for item in gc.get_objects() if type(item) is Member and item.node_id.startswith("short-lived")]
+    assert len(remembered) == limit
+
+
+def test_edits_are_delivered_after_a_large_cluster_was_taken_out_for_a_while():
+    members = [*(Member(f"n{number}", "127.0.0.1:7280") for number in range(300)), member_with({"a": "old"})]
+    cluster, node = Membership("c", members), ModelNode(NEWEST)
+    gossip(node, cluster)
+    cluster.members = []
+    gossip(node, cluster)
+    members[-1].keys[0].value = "new"
+    cluster.members = members
+    assert gossip(node, cluster) == {"a": "new"}
