@@ -12,6 +12,7 @@ import random
 import socket
 import time
 from collections.abc import Callable
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any, cast
 
@@ -33,6 +34,8 @@ from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import BadCluster, Syn, SynAck
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.identity import Identified
+from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import MAX_U64, UDP_PORTS, MessageType
@@ -109,12 +112,14 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     you add or edit gets the next version, unless you give it an unused one yourself. Without ``allow_remote``, a member
     that you add with a non-loopback address is left out, with a warning.
 
-    Removing a key makes nodes fetch the whole member again, which can give other keys new versions. If that takes
-    several datagrams, a node may get the key back from a peer. Set the key's ``status`` to ``Delete`` instead to
-    simulate an ordinary deletion.
+    Removing a key makes nodes fetch the whole member again. To do that, we raise its ``last_gc_version`` and
+    ``max_version``, even after you rebuild it, and may send other keys with higher versions than their own. If the
+    member needs several datagrams, a node may get the key back from a peer. So to simulate an ordinary deletion, set
+    the key's ``status`` to ``Delete`` instead. Once ``last_gc_version`` covers a deleted or expiring key, removing it
+    counts as garbage collection, and sends nothing.
 
     Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It also
-    remembers that for at least the last 100 members that you took out, but only for four generations of each node.
+    remembers that for at least the last 100 members that you took out, but for no more than four per ``node_id``.
 
     The machine never starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest
     lists your member.
@@ -122,20 +127,21 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
 
     function_name = "chitchat_node"
     sniff_options: dict[str, object] = {"store": 0, "session": BytesSession}
+    _left_out: frozenset[str] = frozenset()
+    """The addresses that we have already warned about."""
 
     def parse_options(self, cluster: Membership | JsonObject | str | Path = "{}", allow_remote: bool = False) -> None:
         """Set the cluster to play. Without ``allow_remote``, raises ValueError for members on other machines."""
         if cluster == "{}":
             raise ValueError("pass cluster= with a cluster_id and members: a Membership, or probe's --json output")
         self.cluster = as_membership(cluster)
-        remote = [member.node_id for member in self.cluster.members if not stays_here(member.gossip_advertise_addr)]
+        remote = [member.node_id for member in self.cluster.members if not _is_local(member)]
         if remote and not allow_remote:
             raise ValueError(
                 f"{remote[0]!r} has a non-loopback address, which nodes would gossip with: see allow_remote"
             )
         self.allow_remote = allow_remote
         self._last: Packet | None = None
-        self._left_out: set[str] = set()
 
     def is_request(self, req: Packet) -> bool:
         """Return True if a packet is a Syn to one of the members."""
@@ -169,16 +175,17 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     def _answer(self, syn: Syn) -> SynAck | BadCluster:
         """Return the cluster's answer, without any remote members that were added after ``parse_options``."""
         answer = self.cluster.answer(syn)
-        if self.allow_remote or isinstance(answer, BadCluster):
-            return answer
-        remote = {entry.gossip_advertise_addr for entry in answer.digest if not stays_here(entry.gossip_advertise_addr)}
-        if new := ", ".join(sorted(remote - self._left_out)):  # raising an exception would close the socket
+        remote = () if self.allow_remote else tuple(filterfalse(_is_local, digest_of(answer)))
+        addresses = frozenset(entry.gossip_advertise_addr for entry in remote)
+        if new := ", ".join(sorted(addresses - self._left_out)):  # raising an exception would close the socket
             _LOG.warning("leaving out the members at %s, which nodes would gossip with: see allow_remote", new)
-        self._left_out = remote
+        self._left_out = addresses
         if not remote:
             return answer
-        local = [member for member in self.cluster.members if stays_here(member.gossip_advertise_addr)]
-        return self.cluster._answer_with(local, syn)
+        # Pretend that the sender has their keys, which could otherwise fill the datagram.
+        answer = self.cluster.answer(msgspec.structs.replace(syn, digest=(*syn.digest, *remote)))
+        delta = joined(section for section in sections(delta_of(answer)) if _is_local(section.node))
+        return msgspec.structs.replace(answer, digest=tuple(filter(_is_local, digest_of(answer))), delta=delta)
 
     def send_reply(self, reply: Packet, send_function: Callable[..., object] | None = None) -> None:
         """Send the answer through the node's ``opened_socket``. Without one, call ``send_function`` with IP packets.
@@ -230,6 +237,10 @@ def _fragments(reply: Packet) -> list[Packet]:
     ends = Endpoints(ip.src, udp.sport, ip.dst, udp.dport)
     ident = random.randrange(1, 1 << 16)
     return [type(ip)(packet) for packet in ip_packets(ends, bytes(udp.payload), ident, MTU)]
+
+
+def _is_local(member: Identified) -> bool:
+    return stays_here(member.gossip_advertise_addr)
 
 
 def _message(pkt: Packet) -> bytes:

@@ -19,7 +19,7 @@ from functools import cached_property
 import msgspec
 
 from scapy_chitchat.deprecated import MemberIdentity
-from scapy_chitchat.node.versions import ClusterHistory
+from scapy_chitchat.node.versions import Announced, ClusterHistory
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import (
     BadCluster,
@@ -84,15 +84,12 @@ class Member(msgspec.Struct, MemberIdentity, dict=True):
     _initial_max = 0  # what max_version was when the member was created
 
     def __post_init__(self) -> None:
-        reuses_our_versions = any(0 < key._assigned == key.version for key in self.keys)
         version = 0
         for key in self.keys:
             if not key.version:
                 key.version = key._assigned = version + 1
             version = max(version, key.version)
-        # The user can't know which versions an earlier member gave its keys, so the next answer resolves such a clash.
-        checked = [key.version for key in self.keys if not (reuses_our_versions and key._assigned == key.version)]
-        if len(set(checked)) < len(checked):
+        if len({key.version for key in self.keys}) < len(self.keys):
             raise ValueError(f"two keys of {self.node_id!r} have the same version")
         self._initial_max = self.max_version = max(self.max_version, version)
         item_bytes(self.digest_entry(), ProtocolVersion.V0)  # raises ValueError for what cannot be sent
@@ -137,13 +134,7 @@ class Membership(msgspec.Struct, dict=True):
         """Return the answer to a Syn: a SynAck with as many of the sender's missing changes as fit, or BadCluster."""
         if syn.cluster_id != self.cluster_id:
             return BadCluster(syn.version)
-        return self._answer_with(list(self.members), syn)
-
-    @cached_property
-    def _history(self) -> ClusterHistory:
-        return ClusterHistory()
-
-    def _answer_with(self, members: list[Member], syn: Syn) -> SynAck:
+        members = list(self.members)
         announced = self._history.announce(members)
         digest = tuple(sorted((member.digest_entry() for member in members), key=sort_key))
         empty = SynAck(syn.version, digest=digest)
@@ -152,8 +143,12 @@ class Membership(msgspec.Struct, dict=True):
         operations = (op for member in announced for op in _missing_operations(member, known.get(member.chitchat_id)))
         return msgspec.structs.replace(empty, delta=tuple(_fitting(operations, room, syn.version)))
 
+    @cached_property
+    def _history(self) -> ClusterHistory:
+        return ClusterHistory()
 
-def _missing_operations(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
+
+def _missing_operations(member: Announced | Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
     """Yield the changes to ``member`` that a node is missing. ``known``: the member's entry in that node's digest."""
     floor = known.max_version if known else 0
     if member.max_version <= floor:

@@ -79,8 +79,8 @@ class _Memory:
     """What one ``sr()`` has learned. It must not outlive the call, since the next may use the ports differently."""
 
     def __init__(self) -> None:
-        self.overheard: defaultdict[_Flow, deque[Packet]] = defaultdict(lambda: deque(maxlen=16))
-        """The latest requests that it has received. Comparing them with ours is slow, so we wait until it matters."""
+        self.overheard: defaultdict[_Flow, deque[Packet]] = defaultdict(lambda: deque(maxlen=4))
+        """Each flow's latest requests. Comparing them with ours is slow, so we wait until it matters."""
         self.foreign_flows: set[_Flow] = set()
         self.warned_ports: set[tuple[int, int]] = set()
 
@@ -145,7 +145,7 @@ def _belongs_elsewhere(response: Packet, request: Packet) -> bool:
     memo = vars(response)  # Scapy asks again for every unanswered request
     if "_belongs_elsewhere" not in memo:
         host, _ = _destination(request) or (None, None)
-        memo["_belongs_elsewhere"] = _is_foreign(response, exchange) or _has_own_request(response, host, exchange)
+        memo["_belongs_elsewhere"] = _has_own_request(response, host, exchange) or _is_foreign(response, exchange)
     return bool(memo["_belongs_elsewhere"])
 
 

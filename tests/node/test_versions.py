@@ -2,7 +2,7 @@
 """Tests which versions the edits to a simulated member get. test_edit_scripts.py tries random ones."""
 
 import gc
-from copy import deepcopy
+from copy import copy, deepcopy
 
 import pytest
 
@@ -146,14 +146,6 @@ def test_deletion_gets_a_version_above_last_gc_version():
     assert gossip(node, cluster) == {}
 
 
-def test_rebuilt_member_only_sends_the_keys_that_have_changed():
-    cluster, node = announced(member_with({"a": "old", "b": "old"}))
-    cluster.members = [member_with({"a": "new", "b": "old"})]
-    gossip(node, cluster)
-    cluster.members = [member_with({"a": "new", "b": "new"})]
-    assert [op.key for op in cluster.answer(Syn(cluster_id="c", digest=node.digest())).delta[1:]] == ["b"]
-
-
 # --- removed keys ---
 
 
@@ -193,6 +185,34 @@ def test_rebuilt_member_delivers_a_removal_and_the_edits_after_it():
         for node in prompt_node, deepcopy(late_node):
             cluster.members = [member_with(keys)]
             assert gossip(node, cluster) == expected
+
+
+def test_rebuilt_member_does_not_resend_the_keys_that_a_removal_moved():
+    def expiring():
+        return KeyValue("lease", "", version=1, status="DeleteAfterTtl")
+
+    cluster, node = announced(member_with([expiring(), KeyValue("task", "", version=2)]))
+    cluster.members = [member_with([expiring()])]
+    assert gossip(node, cluster) == {"lease": ""}
+    cluster.members = [member_with([expiring()])]
+    assert cluster.answer(Syn(cluster_id="c", digest=node.digest())).delta == ()
+
+
+def test_script_can_keep_counting_its_own_versions_on_copies_of_the_keys_after_a_removal():
+    cluster, node = announced(member_with([KeyValue("a", "", version=1), KeyValue("b", "", version=2)]))
+    del cluster.members[0].keys[1]
+    gossip(node, cluster)
+    for version, name in enumerate("cdef", 3):
+        cluster.members = [member_with([*map(copy, cluster.members[0].keys), KeyValue(name, "", version)])]
+        assert name in gossip(node, cluster)
+
+
+def test_copy_of_a_real_member_that_has_collected_its_newest_key_keeps_its_versions():
+    role = KeyValue("role", "", version=1)
+    cluster, node = announced(member_with([role, KeyValue("task", "", version=2)]))
+    cluster.members = [member_with([role], last_gc_version=3, max_version=3)]
+    answer = cluster.answer(Syn(cluster_id="c", digest=node.digest()))
+    assert (answer.digest[0].max_version, answer.delta[1].version) == (3, 1)
 
 
 @pytest.mark.parametrize("release", ["0.9", NEWEST])

@@ -4,6 +4,7 @@
 import random
 from contextlib import closing
 from itertools import permutations
+from unittest.mock import Mock
 
 import pytest
 from scapy.automaton import ObjectPipe
@@ -247,3 +248,10 @@ def test_any_port_can_answer_without_a_warning_if_source_checks_are_off(scapy_lo
     request = to_port(7282, syn(0))  # on a port that isn't bound, it would come back as Raw, which answers anything
     assert run_sr([request], [foreign, from_node(syn_ack())]) == [(0, bytes(syn_ack()))]
     assert scapy_log.messages == []
+
+
+def test_requests_to_several_ports_are_not_rebuilt_to_pair_their_responses(monkeypatch):
+    """On loopback, sr() overhears each of its own requests. Comparing those with the rest made it miss responses."""
+    monkeypatch.setattr("scapy_chitchat.wire.pairing._is_copy", Mock(side_effect=AssertionError))
+    requests = [to_port(port, syn(0, cluster_id=str(number))) for number in range(3) for port in (7282, NODE_PORT)]
+    assert [index for index, _ in run_sr(requests, [from_node(syn_ack())] * 3)] == [1, 3, 5]
