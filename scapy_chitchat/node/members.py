@@ -55,8 +55,14 @@ class KeyValue(msgspec.Struct, dict=True):
     # The last version that we gave the key. An annotation would make this a field, and put it in the JSON.
     _assigned = 0
 
+    def __copy__(self) -> KeyValue:
+        """Make copies remember whether we assigned the version."""
+        copied = msgspec.structs.replace(self)
+        copied._assigned = self._assigned
+        return copied
+
     def __reduce__(self) -> tuple[object, ...]:
-        """Make deep copies and pickles remember whether we assigned the version."""
+        """Do the same for deep copies and pickles."""
         return *super().__reduce__(), vars(self) or None
 
 

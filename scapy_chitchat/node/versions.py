@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from copy import copy
 from threading import Lock
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -79,7 +78,7 @@ class _MemberHistory:
     def __init__(self, member: Member) -> None:
         self._member = member
         initial_max = member._initial_max or member.max_version  # any key beyond this is an edit
-        initial_keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
+        initial_keys = {key.version: replace(key) for key in member.keys if 0 < key.version <= initial_max}
         self._keys = self._sent_keys = list(initial_keys.values())
         """Copies of the keys, as the user has them and as we send them."""
         self._sent_as: dict[int, int] = {}
@@ -130,9 +129,9 @@ class _MemberHistory:
 
     def _numbered(self, edited: KeyValue, member: Member) -> KeyValue:
         """Apply rules 1 and 4 to a key, and return a copy of it."""
-        key = copy(edited)
+        key = replace(edited)
         is_new_choice = key.version > 0 and key.version not in self._used
-        is_ours = edited._assigned == key.version
+        is_ours = getattr(edited, "_assigned", 0) == key.version  # a KeyValueOp record works as a key too
         if is_new_choice and not is_ours and key.version in self._taken:
             self._resend(key, member)
         elif not is_new_choice or self._is_outdated(key.version, member, is_ours=is_ours):

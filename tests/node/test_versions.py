@@ -146,6 +146,12 @@ def test_deletion_gets_a_version_above_last_gc_version():
     assert gossip(node, cluster) == {}
 
 
+def test_copied_key_is_not_taken_for_stale_if_we_chose_its_version():
+    cluster, node = announced(member_with([KeyValue("a", "old", version=9)]))
+    cluster.members = [member_with(list(map(copy, member_with({"a": "new"}).keys)))]
+    assert gossip(node, cluster) == {"a": "new"}
+
+
 # --- removed keys ---
 
 
