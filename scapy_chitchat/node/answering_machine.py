@@ -12,7 +12,6 @@ import random
 import socket
 import time
 from collections.abc import Callable
-from itertools import filterfalse
 from pathlib import Path
 from typing import Any, cast
 
@@ -32,7 +31,7 @@ from scapy_chitchat.net.udp import LARGEST_DATAGRAM, udp_socket
 from scapy_chitchat.node.members import FORMAT, Membership
 from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.base import JsonObject
-from scapy_chitchat.records.classes import BadCluster, Syn, SynAck
+from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import Identified
 from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections
@@ -112,11 +111,10 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     you add or edit gets the next version, unless you give it an unused one yourself. Without ``allow_remote``, a member
     that you add with a non-loopback address is left out, with a warning.
 
-    Removing a key makes nodes fetch the whole member again. To do that, we raise its ``last_gc_version`` and
-    ``max_version``, even after you rebuild it, and may send other keys with higher versions than their own. If the
-    member needs several datagrams, a node may get the key back from a peer. So to simulate an ordinary deletion, set
-    the key's ``status`` to ``Delete`` instead. Once ``last_gc_version`` covers a deleted or expiring key, removing it
-    counts as garbage collection, and sends nothing.
+    Removing a key makes nodes fetch the whole member again. From then on, the member and its keys may be sent with
+    higher versions than the ones you gave them. If the member needs several datagrams, a node may also get the key back
+    from a peer. So to simulate an ordinary deletion, set the key's ``status`` to ``Delete`` instead. To simulate
+    garbage collection, remove a deleted or expiring key and set ``last_gc_version`` to its version.
 
     Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It also
     remembers that for at least the last 100 members that you took out, but for no more than four per ``node_id``.
@@ -174,16 +172,19 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
 
     def _answer(self, syn: Syn) -> SynAck | BadCluster:
         """Return the cluster's answer, without any remote members that were added after ``parse_options``."""
-        answer = self.cluster.answer(syn)
-        remote = () if self.allow_remote else tuple(filterfalse(_is_local, digest_of(answer)))
-        addresses = frozenset(entry.gossip_advertise_addr for entry in remote)
+        if self.allow_remote:
+            return self.cluster.answer(syn)
+        remote = [member.chitchat_id for member in self.cluster.members if not _is_local(member)]
+        addresses = frozenset(member.gossip_advertise_addr for member in remote)
         if new := ", ".join(sorted(addresses - self._left_out)):  # raising an exception would close the socket
             _LOG.warning("leaving out the members at %s, which nodes would gossip with: see allow_remote", new)
         self._left_out = addresses
-        if not remote:
-            return answer
         # Pretend that the sender has their keys, which could otherwise fill the datagram.
-        answer = self.cluster.answer(msgspec.structs.replace(syn, digest=(*syn.digest, *remote)))
+        complete = [NodeDigest(*member, heartbeat=0, last_gc_version=0, max_version=MAX_U64) for member in remote]
+        answer = self.cluster.answer(msgspec.structs.replace(syn, digest=(*syn.digest, *complete)))
+        is_safe = not remote and all(map(_is_local, self.cluster.members))  # another thread may have just added one
+        if is_safe or not digest_of(answer):
+            return answer
         delta = joined(section for section in sections(delta_of(answer)) if _is_local(section.node))
         return msgspec.structs.replace(answer, digest=tuple(filter(_is_local, digest_of(answer))), delta=delta)
 

@@ -57,8 +57,8 @@ class KeyValue(msgspec.Struct, dict=True):
 
     def __copy__(self) -> KeyValue:
         """Make copies remember whether we assigned the version."""
-        copied = msgspec.structs.replace(self)
-        copied._assigned = self._assigned
+        copied: KeyValue = super().__copy__()  # type: ignore[misc]  # msgspec's types leave it out
+        vars(copied).update(vars(self))
         return copied
 
     def __reduce__(self) -> tuple[object, ...]:
@@ -142,7 +142,11 @@ class Membership(msgspec.Struct, dict=True):
             return BadCluster(syn.version)
         members = list(self.members)
         announced = self._history.announce(members)
-        digest = tuple(sorted((member.digest_entry() for member in members), key=sort_key))
+        entries = [member.digest_entry() for member in members]
+        for index, (member, sent) in enumerate(zip(members, announced, strict=True)):
+            if sent.last_gc_version != member.last_gc_version:
+                entries[index] = msgspec.structs.replace(entries[index], last_gc_version=sent.last_gc_version)
+        digest = tuple(sorted(entries, key=sort_key))
         empty = SynAck(syn.version, digest=digest)
         room = MAX_DATAGRAM - len(encode(empty))
         known = {id_of(entry): entry for entry in syn.digest}

@@ -5,24 +5,29 @@ A node only asks for versions above the highest one it has. So before each answe
 we announced last time, and apply these rules:
 
 1. An added or edited key gets the next version, unless the user gave it an unused one, which may be stale on purpose.
+   In a member that is edited in place, ``max_version`` and everything up to ``last_gc_version`` count as used.
 2. If a key is gone, nodes must start over, so ``last_gc_version`` goes above every version that they can have. The
    exception is a deleted or expiring key that ``last_gc_version`` already covers, which is normal garbage collection.
-3. Nodes that start over discard expiring keys up to ``last_gc_version``, so we resend those with a new version. We do
-   the same for the newest key if a removed one was newer, or a node would get that back from a peer that still has it.
-4. A script that counts its own versions doesn't know about the ones that rules 2 and 3 take. If it picks one of them,
-   we send the key with a new version too. Its ``KeyValue`` stays as it is, or it would clash with the script's next.
-5. A rebuilt member doesn't fall back behind those versions, because some nodes may not have received them yet.
+3. Nodes that start over discard expiring keys up to ``last_gc_version``, so we *resend* those with a new version. If
+   the removed key was the newest, a node could get it back from a peer, so we also resend the next newest, unless the
+   user has raised ``last_gc_version`` themselves.
+4. A script that counts its own versions doesn't know which ones these rules have *taken*. If it gives one of them to a
+   key, we resend that key too.
+5. A rebuilt member doesn't fall back behind a taken version, because some nodes may not have received it yet.
+
+Resending doesn't change the user's ``KeyValue``, or ``Member`` would reject the script's next version as a duplicate.
 """
 
 from __future__ import annotations
 
 import logging
 from collections import Counter
+from collections.abc import Sequence
+from copy import copy
 from threading import Lock
 from typing import TYPE_CHECKING, NamedTuple
 
-from msgspec.structs import replace
-
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
 
@@ -39,7 +44,7 @@ class Announced(NamedTuple):
     chitchat_id: ChitchatId
     last_gc_version: int
     max_version: int
-    keys: list[KeyValue]
+    keys: Sequence[KeyValue | KeyValueOp]
 
 
 class ClusterHistory:
@@ -78,19 +83,26 @@ class _MemberHistory:
     def __init__(self, member: Member) -> None:
         self._member = member
         initial_max = member._initial_max or member.max_version  # any key beyond this is an edit
-        initial_keys = {key.version: replace(key) for key in member.keys if 0 < key.version <= initial_max}
-        self._keys = self._sent_keys = list(initial_keys.values())
-        """Copies of the keys, as the user has them and as we send them."""
-        self._sent_as: dict[int, int] = {}
-        """Maps a key's version to the one that we send instead, by rule 3 or 4."""
+        initial_keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
+
+        # The user's side: copies of the keys, and every version that one of them has had.
+        self._keys = list(initial_keys.values())
         self._used = set(initial_keys)
+
+        # Our side: the keys as we send them, the new version of each resent one by its own, and the taken versions.
+        self._sent_keys: Sequence[KeyValue | KeyValueOp] = self._keys
+        self._sent_as: dict[int, int] = {}
         self._taken: set[int] = set()
-        """The versions that rules 2 to 4 have taken. ``_used`` has those that the user's keys have had."""
-        self._min_gc_version = self._min_max_version = 0
-        """The limits for rule 5."""
+
+        # The highest versions that any node can have.
         self._key_version = max(initial_keys, default=0)
         self._max_version = self._last_gc_version = 0
-        """These three are the highest that any node can have."""
+
+        # The lowest versions that a rebuilt member can have, by rule 5.
+        self._min_max_version = self._min_gc_version = 0
+
+        self._hidden_gc_version = 0
+        """A ``last_gc_version`` that we send without writing it into the member. See ``_start_over``."""
         self._latest = 0
         """While we number the edits, the version before the next one."""
 
@@ -103,7 +115,7 @@ class _MemberHistory:
             member.max_version = max(member.max_version, self._min_max_version)
         if is_edited:
             self._take_edits(member, keys)
-        announced = Announced(member.chitchat_id, member.last_gc_version, member.max_version, self._sent_keys)
+        announced = Announced(member.chitchat_id, self._gc_version(member), member.max_version, self._sent_keys)
         self._member = member
         self._max_version = max(self._max_version, self._key_version, announced.max_version)
         self._last_gc_version = max(self._last_gc_version, announced.last_gc_version)
@@ -114,22 +126,22 @@ class _MemberHistory:
         previous = {key.version: key for key in self._keys}
         self._keys = [old if (old := previous.get(key.version)) == key else self._numbered(key, member) for key in keys]
         names = {key.key for key in self._keys}
-        gone = (key for key in self._sent_keys if key.key not in names)
-        if any(key.status == "Set" or key.version > member.last_gc_version for key in gone):
+        if any(key.key not in names and not self._is_collected(key, member) for key in self._sent_keys):
             self._start_over(member)
 
         # A node can panic if two keys have the same version, which may be unavoidable once the versions have run out.
         sent = {self._sent_version(key): key for key in self._keys}
         self._sent_as = {key.version: version for version, key in sent.items() if version != key.version}
         self._sent_keys = [
-            replace(key, version=version) if version != key.version else key for version, key in sent.items()
+            key if version == key.version else KeyValueOp(key.key, key.value, version, key.status)
+            for version, key in sent.items()
         ]
         member.max_version = max([member.max_version, *sent])
         self._key_version = max([self._key_version, *sent])
 
     def _numbered(self, edited: KeyValue, member: Member) -> KeyValue:
         """Apply rules 1 and 4 to a key, and return a copy of it."""
-        key = replace(edited)
+        key = copy(edited)
         is_new_choice = key.version > 0 and key.version not in self._used
         is_ours = getattr(edited, "_assigned", 0) == key.version  # a KeyValueOp record works as a key too
         if is_new_choice and not is_ours and key.version in self._taken:
@@ -150,6 +162,14 @@ class _MemberHistory:
         # A collected key may have had it, or a handshake came just after the user raised max_version for this edit.
         return version <= member.last_gc_version or version == self._max_version
 
+    def _is_collected(self, gone: KeyValue | KeyValueOp, member: Member) -> bool:
+        """Return whether the exception to rule 2 applies."""
+        version = self._gc_version(member)
+        if gone.status == "Set" or gone.version > version:
+            return False
+        # A script that picks a taken version wants nodes to start over, and doesn't know that they are already past it.
+        return gone.status == "Delete" or version in self._used or version not in self._taken
+
     def _start_over(self, member: Member) -> None:
         """Apply rules 2 and 3."""
         keys = sorted(self._keys, key=self._sent_version)
@@ -161,18 +181,26 @@ class _MemberHistory:
             if version + len(expiring) > MAX_U64:
                 _warn_of_no_versions(member)
                 return
-            member.last_gc_version = member.max_version = version
+            member.max_version = version
+            if expiring:  # in a copy or a new generation of the member, it would mark these keys as collected
+                self._hidden_gc_version = version
+            else:
+                member.last_gc_version = version
         self._min_gc_version = member.last_gc_version
         self._take(max(member.max_version, min(self._max_version + 1, MAX_U64)), member)  # or no node would ask
 
+        gc_version = self._gc_version(member)
         for key in expiring:
-            if self._sent_version(key) <= member.last_gc_version:
+            if self._sent_version(key) <= gc_version:
                 self._resend(key, member)
-        stored = (key for key in keys if key.status == "Set" or self._sent_version(key) > member.last_gc_version)
+        stored = (key for key in keys if key.status == "Set" or self._sent_version(key) > gc_version)
         has_newer_removed_key = max(map(self._sent_version, stored), default=0) < self._key_version
         # If the user did it, this may be a copy of a real member, whose next version we must not take.
         if keys and has_newer_removed_key and not is_done_by_user:
             self._resend(keys[-1], member)
+
+    def _gc_version(self, member: Member) -> int:
+        return max(member.last_gc_version, self._hidden_gc_version)
 
     def _sent_version(self, key: KeyValue) -> int:
         return self._sent_as.get(key.version, key.version)
@@ -183,12 +211,13 @@ class _MemberHistory:
             self._take(version, member)
 
     def _take(self, version: int, member: Member) -> None:
+        """Mark a version as taken, and make it the ``max_version`` of the member and of any that replaces it."""
         self._taken.add(version)
         self._latest = max(self._latest, version)
         self._min_max_version = member.max_version = version
 
     def _next_version(self, key: KeyValue, member: Member) -> int | None:
-        collected = 0 if key.status == "Set" else member.last_gc_version
+        collected = 0 if key.status == "Set" else self._gc_version(member)
         version = max(self._latest, collected) + 1
         if version > MAX_U64:
             _warn_of_no_versions(member)

@@ -26,7 +26,7 @@ import inspect
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, pairwise
 from typing import NamedTuple, TypeVar
 
 from scapy.config import conf
@@ -225,8 +225,10 @@ def _is_header_layer(layer: Packet) -> bool:
 
 
 def _message_in(packet: Packet) -> Packet:
-    """Return the Chitchat layer of a packet, or its last layer if it doesn't have one."""
-    return next(filter(_is_header_layer, packet.iterpayloads()), packet.lastlayer())
+    """Return the Chitchat layer of a packet. If it doesn't have one, return its UDP payload or its last layer."""
+    layers = list(packet.iterpayloads())
+    payloads = (upper for lower, upper in pairwise(layers) if "dport" in lower.fieldtype)
+    return next(filter(_is_header_layer, layers), None) or [layers[-1], *payloads][-1]
 
 
 # --- the other requests ---

@@ -213,6 +213,33 @@ def test_script_can_keep_counting_its_own_versions_on_copies_of_the_keys_after_a
         assert name in gossip(node, cluster)
 
 
+@pytest.mark.parametrize("status", ["Set", "Delete"])
+def test_copy_of_a_cluster_keeps_the_keys_that_were_expiring_during_a_removal(status):
+    member = member_with([KeyValue("lease", "", status="DeleteAfterTtl"), KeyValue("old", "", status=status)])
+    cluster, node = announced(member)
+    del member.keys[1]
+    assert gossip(node, cluster) == {"lease": ""}
+    assert gossip(ModelNode(NEWEST), deepcopy(cluster)) == {"lease": ""}
+
+
+def test_script_can_make_nodes_start_over_with_a_version_that_we_have_taken():
+    a, lease, b = KeyValue("a", "", 1), KeyValue("lease", "", 2, "DeleteAfterTtl"), KeyValue("b", "", 3)
+    cluster, node = announced(member_with([a, lease, b]))
+    for version, keys in (4, [a, lease]), (5, [a]):
+        cluster.members = [member_with(keys, last_gc_version=version, max_version=version)]
+        assert gossip(node, cluster).keys() == {key.key for key in keys}
+
+
+def test_subclass_of_key_value_is_not_initialized_twice():
+    class Quoted(KeyValue):
+        def __post_init__(self):
+            self.value = f"'{self.value}'"
+
+    cluster, node = announced(member_with([copy(Quoted("a", "1")), Quoted("b", "2")]))
+    del cluster.members[0].keys[1]
+    assert gossip(node, cluster) == {"a": "'1'"}
+
+
 def test_copy_of_a_real_member_that_has_collected_its_newest_key_keeps_its_versions():
     role = KeyValue("role", "", version=1)
     cluster, node = announced(member_with([role, KeyValue("task", "", version=2)]))

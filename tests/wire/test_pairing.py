@@ -228,6 +228,12 @@ def test_response_through_a_port_mapping_is_paired_despite_unrelated_traffic(ove
     assert run_sr([to_port(MAPPED_PORT, LARGE_SYN)], [overheard, from_node(syn_ack())]) == [(0, bytes(syn_ack()))]
 
 
+def test_request_made_of_several_raw_layers_is_answered_through_a_port_mapping():
+    message = Raw(bytes(syn(0))[:4]) / Raw(bytes(syn(0))[4:])
+    responses = [to_port(NODE_PORT, message), from_node(syn_ack())]
+    assert run_sr([to_port(MAPPED_PORT, message)], responses) == [(0, bytes(syn_ack()))]
+
+
 def test_overheard_request_is_forgotten_when_sr_returns():
     request, response = to_port(MAPPED_PORT, syn(0)), from_node(syn_ack())
     assert run_sr([request], [to_port(NODE_PORT, syn(0, cluster_id="foreign")), response]) == []
