@@ -10,6 +10,8 @@ from scapy.layers.vxlan import VXLAN
 from scapy_chitchat.capture import Counters, Datagram, MessageFilter, notes
 from scapy_chitchat.capture.counters import unknown_headers_to
 from scapy_chitchat.capture.generated_cases import ENDS, EPOCH
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from scapy_chitchat.records.codec import encode
 from tests.support.capture_files import pcap_bytes, pcap_header, pcap_record
 from tests.support.encapsulations import IPV4_FRAME
 from tests.support.packets import SYN
@@ -218,3 +220,23 @@ def test_truncated_message_is_counted_as_cut_however_little_is_left(kept):
 def test_truncated_foreign_datagram_is_not_counted_as_a_cut_message():
     _, counters = read_truncated(udp_packet(NOT_GOSSIP), snap_length=IP_AND_UDP_HEADERS + 3)
     assert (counters.cut, counters.strange) == (0, 1)
+
+
+@pytest.mark.parametrize("flags", [b"\0\0", b"\1\0"], ids=["iterative", "recursive"])
+@pytest.mark.parametrize(("port", "ports", "count"), [(53, None, 0), (8600, None, 0), (7280, None, 1), (53, [53], 1)])
+def test_dns_query_with_our_magic_number_is_only_a_message_on_a_gossip_port(flags, port, ports, count):
+    query = b"\x53\xb0" + flags + b"\0\1" + bytes(6) + b"\3org\0\0\1\0\1"
+    messages, _ = read(udp_packet(query, 41234, port), ports=ports)
+    assert len(messages) == count
+
+
+@pytest.mark.parametrize(
+    "syn",
+    [Syn(0, digest=(NodeDigest("n", 1, "127.0.0.1:1", 1, 0, 0),) * 256), Syn(1, cluster_id="c")],
+    ids=["V0", "V1"],
+)
+def test_syn_with_a_dns_querys_question_count_is_still_found_on_any_port(syn):
+    data = encode(syn)
+    assert data[4:6] == b"\0\1"
+    messages, _ = read(udp_packet(data, 41234, 53))
+    assert messages == [data]

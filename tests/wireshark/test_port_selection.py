@@ -21,6 +21,7 @@ DATAGRAMS = {
     "bad version on an unused port": (UNUSED_PORT, MAGIC + b"\xff\x00" + bytes(20)),
     "bad type on an unused port": (UNUSED_PORT, MAGIC + b"\x00\xff" + bytes(20)),
     "short header on an unused port": (UNUSED_PORT, MAGIC + b"\x00"),
+    "DNS query on an unused port": (UNUSED_PORT, MAGIC + b"\1\0\0\1" + bytes(6) + b"\3org\0\0\1\0\1"),
     "junk on a default port": (DEFAULT_PORT, JUNK),
     "junk on the other default port": (OTHER_DEFAULT_PORT, JUNK),
     "junk on an unused port": (UNUSED_PORT, JUNK),
