@@ -15,7 +15,7 @@ header formats are in headers/, where an *opener* is a function that reads one k
 from __future__ import annotations
 
 import struct
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from msgspec import Struct, structs
 
@@ -42,7 +42,7 @@ from scapy_chitchat.capture.headers.ip_udp import (
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.lookahead import Lookahead
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
-from scapy_chitchat.capture.reassembly import Piece, Reassembler
+from scapy_chitchat.capture.reassembly import Payload, Piece
 from scapy_chitchat.net.addresses import address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.headers import MAGIC_BYTES
@@ -106,10 +106,21 @@ class UdpPacket(Struct, gc=False):
     data: bytes
 
 
+PacketId = tuple[bytes, bytes, int, int, Encapsulation]
+"""What the fragments of one packet have in common: source, destination, identification, protocol and encapsulation."""
+
+
+class FragmentHandler(Protocol):
+    """Takes IP fragments. Usually, this is a ``Reassembler``."""
+
+    def add(self, packet_id: PacketId, piece: Piece, confirmed_time: float) -> Payload | None:
+        """Return the payload in which to continue looking for UDP, or None to stop at this fragment."""
+
+
 class UdpFinder:
     """Finds the innermost UDP packet in each frame. It passes any fragments to ``reassembler``."""
 
-    def __init__(self, counters: Counters, reassembler: Reassembler) -> None:
+    def __init__(self, counters: Counters, reassembler: FragmentHandler) -> None:
         self._counters = counters
         self._reassembler = reassembler
 

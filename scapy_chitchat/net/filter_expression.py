@@ -7,6 +7,7 @@
 
 ``and`` and ``or`` have the same precedence. A value takes the most recent qualifiers, as in ``port 7280 or 7282``.
 We don't use libpcap, because it tests single packets, so its port filters lose the fragments of large messages.
+People add an alternative such as ``or ip[6:2] & 0x1fff != 0`` to keep those. We keep them anyway, so we skip it.
 """
 
 from __future__ import annotations
@@ -37,8 +38,15 @@ _TCPDUMP_ONLY = (
     r"|esis|clnp|atalk|decnet|lat|sca|mopdl|moprc|netbeui)([<=>\[].*)?|(ip6?|udp|tcp|icmp6?|arp|)\[.*"
 )
 """Matches other words in tcpdump's language, which must never be mistaken for host names."""
+_FRAGMENT_OFFSET = r"ip\[6:2\] & 0x1(fff|FFF)"
+_FRAGMENT_TEST = rf"(({_FRAGMENT_OFFSET}|\( {_FRAGMENT_OFFSET} \)) (not =|>) ?0|ip6 proto 44)"
+_FRAGMENT = rf"({_FRAGMENT_TEST}|\( {_FRAGMENT_TEST} \))"
+_FRAGMENTS = rf"({_FRAGMENT}|\( {_FRAGMENT}( or {_FRAGMENT})* \))(?= )"
+"""Matches tests for IP fragments, once ``_words`` has split them, which turns ``!=`` into ``not =``."""
 _DECIMAL = r"(0|[1-9][0-9]{0,4})"  # tcpdump reads a number with a leading zero as octal
 _ALL_PORTS = (1 << 65536) - 1
+
+Network = IPv4Network | IPv6Network
 
 
 class UnsupportedFilter(ValueError):
@@ -52,6 +60,8 @@ class _Condition(NamedTuple):
     """One bit per port. Every match is to or from one of these ports."""
     is_port_list: bool = False
     """True if the reverse also holds: everything to or from these ports matches."""
+    networks: frozenset[Network] | None = None
+    """Every match is to or from one of these networks. None if it could be anywhere."""
 
 
 class Expression:
@@ -62,10 +72,12 @@ class Expression:
         self.text = text
         self.words = _words(text)
         self._hosts = hosts or {}
-        self._test, ports, is_port_list = _Parser(self.words, self._hosts).expression(depth=0, until="")
+        self._test, ports, is_port_list, networks = _Parser(self.words, self._hosts).expression(depth=0, until="")
         bits = "" if ports == _ALL_PORTS else f"{ports:b}"
         self.ports = [port for port, bit in enumerate(reversed(bits)) if bit == "1"]
         """Unless this is empty, the kernel can drop the traffic on all other ports."""
+        self.networks = list(networks or ())
+        """The same for all other networks."""
         self.is_port_list = is_port_list and ports != 0
         self.other_protocols = sorted({word for word in self.words if _IP_VERSIONS.get(word) == ()})
         self.matches = lru_cache(maxsize=16384)(self._matches)
@@ -94,10 +106,14 @@ class _Parser:
         self._at = 0
         self._hosts = hosts
         self._qualifiers: tuple[str, str, str] | None = None
+        self._negations = 0
+        """How many ``not`` operators apply to the current word."""
 
     def expression(self, depth: int, until: str) -> _Condition:
         result = self._term(depth)
         while operator := self._take(["and", "or"]):
+            if operator == "or" and self._skip_fragments():
+                continue
             combine = _both if operator == "and" else _either
             result = combine(result, self._term(depth))
         if self._words[self._at] != until:
@@ -105,11 +121,22 @@ class _Parser:
         self._at += 1
         return result
 
+    def _skip_fragments(self) -> bool:
+        """Consume an alternative that only selects IP fragments, and return True if there was one."""
+        found = re.match(_FRAGMENTS, " ".join(self._words[self._at :]))
+        if not found or self._negations:  # negated, it would exclude them
+            return False
+        self._at += len(found[0].split())
+        self._qualifiers = None
+        return True
+
     def _term(self, depth: int) -> _Condition:
         if depth > MAX_DEPTH:
             raise ValueError(f"{self._words[self._at - 1]!r} is nested over {MAX_DEPTH} deep, so simplify the filter")
         if self._take(["not"]):
+            self._negations += 1
             negated = self._term(depth + 1)
+            self._negations -= 1
             return _Condition(lambda *ends: not negated.test(*ends))
         if self._take(["("]):
             outside = self._qualifiers
@@ -151,7 +178,7 @@ class _Parser:
         if protocol in ("ip", "ip6") and not any(net.version in _IP_VERSIONS[protocol] for net in networks):
             raise ValueError(f"{word!r} has the wrong IP version for {protocol!r}, so leave that word out")
         condition = _Condition(lambda hosts, _: any(hosts[end] in net for end in _SIDES[side] for net in networks))
-        return _both(_protocol(protocol), condition)
+        return _both(_protocol(protocol), condition._replace(networks=frozenset(networks)))
 
     def _addresses(self, host: str) -> list[str]:
         with suppress(ValueError):
@@ -187,19 +214,23 @@ def _both(left: _Condition, right: _Condition) -> _Condition:
     # We can't intersect the ports, because "port 1 and port 2" matches a datagram from one to the other.
     fewer, more = sorted((left.ports, right.ports), key=int.bit_count)
     is_port_list = left.is_port_list and right.is_port_list and fewer & more == fewer
-    return _Condition(lambda hosts, ports: left.test(hosts, ports) and right.test(hosts, ports), fewer, is_port_list)
+    known = [networks for networks in (left.networks, right.networks) if networks is not None]
+    smaller = min(known, key=lambda networks: sum(network.num_addresses for network in networks), default=None)
+    return _Condition(lambda *ends: left.test(*ends) and right.test(*ends), fewer, is_port_list, smaller)
 
 
 def _either(left: _Condition, right: _Condition) -> _Condition:
     union = left.ports | right.ports
     is_port_list = left.is_port_list and right.is_port_list
-    return _Condition(lambda hosts, ports: left.test(hosts, ports) or right.test(hosts, ports), union, is_port_list)
+    networks = None if left.networks is None or right.networks is None else left.networks | right.networks
+    return _Condition(lambda *ends: left.test(*ends) or right.test(*ends), union, is_port_list, networks)
 
 
 def _protocol(name: str) -> _Condition:
     versions = _IP_VERSIONS[name]
-    ports = _ALL_PORTS if versions else 0
-    return _Condition(lambda hosts, _: hosts[0].version in versions, ports, is_port_list=name not in ("ip", "ip6"))
+    if not versions:
+        return _Condition(lambda *_: False, ports=0, is_port_list=True, networks=frozenset())
+    return _Condition(lambda hosts, _: hosts[0].version in versions, is_port_list=name not in ("ip", "ip6"))
 
 
 def _ports(word: str, kind: str, side: str) -> _Condition:
@@ -212,7 +243,7 @@ def _ports(word: str, kind: str, side: str) -> _Condition:
     return _Condition(lambda _, ports: any(ports[end] in span for end in _SIDES[side]), bits, is_port_list=not side)
 
 
-def _network(word: str) -> IPv4Network | IPv6Network:
+def _network(word: str) -> Network:
     full = word
     if short := re.fullmatch(r"([1-9]\d*(?:\.\d+){0,2})(/\d+)?", word):  # 10.1 is short for 10.1.0.0/16
         octets = short[1].count(".") + 1

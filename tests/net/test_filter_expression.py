@@ -5,7 +5,6 @@ import os
 import pickle
 import socket
 import subprocess
-from itertools import product
 from random import Random
 
 import pytest
@@ -13,24 +12,11 @@ import pytest
 from scapy_chitchat.net.filter_expression import MAX_DEPTH, MAX_WORDS, Expression
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.support.capture_files import ETHERNET, pcap_bytes
+from tests.support.filter_expressions import FLOWS, PORTS, random_expression
 from tests.support.programs import needs_programs
 from tests.support.small_captures import frames_in
 
 EXPRESSIONS = int(os.environ.get("CHITCHAT_EXPRESSIONS", "200"))
-IPV4_HOSTS, IPV6_HOSTS = ["10.0.0.1", "10.0.1.2", "192.168.0.3"], ["fd00::1", "fd00:1::2", "::ffff:10.0.0.1"]
-PORTS = [0, 7280, 7282, 65535]
-FLOWS = [flow for hosts in (IPV4_HOSTS, IPV6_HOSTS) for flow in product(hosts, hosts, PORTS, PORTS)]
-IPV4_NETS = ["10", "10.0.1", "10.0/23", "10.0.0.0/24", "10.0.0.0", "10.0.0.1", "0.0.0.0/0"]
-IPV6_NETS = ["fd00::/16", "fd00:1::/32", "fd00::1", "::/0"]
-RANGES = ["0-7280", "7281-65535", "7282-7280", "7280"]
-VALUES = {
-    "host": {"": IPV4_HOSTS + IPV6_HOSTS, "ip": IPV4_HOSTS, "ip6": IPV6_HOSTS, "arp": IPV4_HOSTS},
-    "net": {"": IPV4_NETS + IPV6_NETS, "ip": IPV4_NETS, "ip6": IPV6_NETS},
-    "port": dict.fromkeys(["", "udp", "tcp"], PORTS),
-    "portrange": dict.fromkeys(["", "udp"], RANGES),
-}
-OPERATORS = [" and ", " or ", " or ", "&&", " || "]
-NEGATIONS = ["", "", "", "not ", "!"]
 
 
 @pytest.fixture(autouse=True)
@@ -44,30 +30,6 @@ def known_hosts(monkeypatch):
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
     return hosts
-
-
-def random_expression(random, depth=0):
-    text = random_term(random, depth)
-    for _ in range(random.randrange(3)):
-        text += random.choice(OPERATORS) + random_term(random, depth)
-    return text
-
-
-def random_term(random, depth):
-    negation = random.choice(NEGATIONS)
-    if depth < 2 and random.random() < 0.2:
-        return f"{negation}({random_expression(random, depth + 1)})"
-    if random.random() < 0.2:
-        return negation + random.choice(["udp", "udp", "ip", "ip6", "tcp", "icmp", "icmp6", "arp"])
-    kind = random.choice(list(VALUES))
-    protocol, values = random.choice(list(VALUES[kind].items()))
-    side = random.choice(["", "src", "dst"])
-    if side and kind == "host":
-        kind = random.choice(["host", ""])
-    first, second = (f"{random.choice(NEGATIONS)}{value}" for value in random.choices(values, k=2))
-    pair = first + random.choice(OPERATORS) + second
-    shape = random.choice([first, first, pair, f"({pair})", f"{first} or (src port 7282) and {second}"])
-    return f"{negation}{protocol} {side} {kind} {shape}"
 
 
 def frame_of(source, destination, source_port, destination_port):
@@ -168,3 +130,42 @@ def test_filter_forgets_addresses_when_it_sees_too_many():
     expression = Expression("src net 0.0.0.0/24")
     assert sum(expression.matches(number.to_bytes(4, "big"), bytes(4), 1, 1) for number in range(20_000)) == 256
     assert expression.matches.cache_info().currsize < 20_000
+
+
+FRAGMENTS = "ip[6:2] & 0x1fff != 0"
+
+
+@pytest.mark.parametrize(
+    "alternative",
+    [
+        FRAGMENTS,
+        f"({FRAGMENTS})",
+        "ip[6:2]&0x1fff!=0",
+        "(ip[6:2] & 0x1FFF) > 0",
+        f"{FRAGMENTS} or ip6 proto 44",
+        f"(({FRAGMENTS}) || (ip6 proto 44))",
+    ],
+)
+def test_alternative_that_keeps_fragments_changes_nothing(alternative):
+    expression, plain = Expression(f"(udp port 7280 or {alternative}) and udp"), Expression("udp port 7280")
+    assert (expression.ports, expression.is_port_list) == ([7280], True)
+    assert [expression.matches(*flow) for flow in FLOWS] == [plain.matches(*flow) for flow in FLOWS]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        FRAGMENTS,
+        f"port 7280 and {FRAGMENTS}",
+        f"port 7280 or not {FRAGMENTS}",
+        f"not (port 7280 or {FRAGMENTS})",
+        f"port 7280 or ({FRAGMENTS} and host 10.0.0.1)",
+        f"port 7280 or {FRAGMENTS}1",
+        f"port 7280 or {FRAGMENTS} or 7282",
+        "port 7280 or ip[6:2] & 0x3fff != 0",
+        "port 7280 or ip6 proto 443",
+    ],
+)
+def test_fragment_test_is_refused_wherever_it_would_matter(text):
+    with pytest.raises(ValueError, match=r"not supported|unexpected"):
+        Expression(text)

@@ -51,7 +51,8 @@ def run_sniff(*arguments: object, traffic: Callable[[], object] = lambda: None) 
         patch.object(live.LiveSource, "frames", frames),
         patch.object(live, "SHOW_AFTER_END", TIMEOUT),  # a busy machine may need longer for the backlog
     ):
-        result = run("sniff", "--user", "root", *arguments)
+        stay_root = [] if "--user" in arguments else ["--user", "root"]
+        result = run("sniff", *stay_root, *arguments)
     assert senders or result.returncode, "sniff reported success without capturing"
     for sender in senders:
         sender.result()  # raises if ``traffic`` did

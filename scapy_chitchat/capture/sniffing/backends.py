@@ -57,8 +57,9 @@ def open_backend(settings: LiveSettings, names: Sequence[str]) -> PacketSocket |
     """Start capturing with the first backend that works. Raises CaptureError with the reasons and advice."""
     options = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
     if _has_sockets(settings.way):
+        networks = settings.expression.networks if settings.expression else ()
         with suppress(PermissionError):
-            return PacketSocket(names, settings.ports, **options)
+            return PacketSocket(names, settings.ports, networks=networks, **options)
     elif settings.way == "socket":
         raise CaptureError("only Linux has packet sockets: leave out --capture-with")
 

@@ -12,11 +12,13 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Collection
+from typing import NamedTuple
 
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME
 from scapy_chitchat.capture.headers.ethertypes import ETHERTYPES
 from scapy_chitchat.capture.headers.ip_udp import AUTHENTICATION, FRAGMENT_BITS, FRAGMENT_HEADER
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
+from scapy_chitchat.net.filter_expression import Network
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 
@@ -24,6 +26,7 @@ from scapy_chitchat.net.packets import PROTOCOL_UDP
 _LOAD_WORD, _LOAD_HALF, _LOAD_BYTE = 0x20, 0x28, 0x30
 _LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x40, 0x48
 _AND, _SHIFT_LEFT, _TO_X = 0x54, 0x64, 0x07
+_SAVE, _LOAD_SAVED, _JUMP = 0x02, 0x60, 0x05
 _IF_EQUAL, _IF_ABOVE, _IF_AT_LEAST, _IF_SET, _RETURN = 0x15, 0x25, 0x35, 0x45, 0x06
 
 # Loading from these offsets gives the kernel's metadata instead of the packet's bytes (SKF_AD_* in linux/filter.h).
@@ -39,10 +42,31 @@ _IPV4, _IPV6 = 0x0800, 0x86DD
 _OTHER_EXTENSIONS = (0, 43, AUTHENTICATION, 60)
 _MAX_COMPARISONS = 50
 """If the ports need more than this, the kernel passes all UDP, because the program's jumps would get too long."""
+_MAX_NETWORKS = 20
+"""With more than this, the kernel passes all addresses, because it limits the memory that a program may take."""
+
+
+class _Layout(NamedTuple):
+    """Where a program finds the fields of one IP version."""
+
+    version: int
+    addresses: tuple[range, range]
+    """The offsets of the 32-bit words of the source and the destination."""
+    udp_at: int
+    """For IPv4, this is where the IP header starts, because the two instructions below add its size."""
+    load_half: int
+    load_word: int
+
+
+_IPV4_LAYOUT = _Layout(4, (range(12, 16, 4), range(16, 20, 4)), _IP, _LOAD_HALF_AT_X, _LOAD_WORD_AT_X)
+_IPV6_LAYOUT = _Layout(6, (range(8, 24, 4), range(24, 40, 4)), _IP + 40, _LOAD_HALF, _LOAD_WORD)
 
 
 class _FilterProgram:
-    """A program for Linux's packet filter (BPF), in which jumps go to labels. They skip at most 255 instructions."""
+    """A program for Linux's packet filter (BPF), in which jumps go to labels.
+
+    A comparison can skip at most 255 instructions, whereas _JUMP can go anywhere.
+    """
 
     def __init__(self) -> None:
         self.code: list[tuple[int, int, str, str]] = []
@@ -74,15 +98,24 @@ class _FilterProgram:
         out = b""
         for index, (operation, value, *targets) in enumerate(self.code):
             jumps = [self.labels[name] - index - 1 if name else 0 for name in targets]
+            if operation == _JUMP:  # its distance is its value
+                value, jumps = jumps[0], [0, 0]
             out += struct.pack("@HBBI", operation, *jumps, value)
         return out
 
 
-def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces: Collection[int] = ()) -> bytes:
+def udp_filter(
+    ports: Collection[int] = (),
+    *,
+    tunnels: bool = False,
+    interfaces: Collection[int] = (),
+    networks: Collection[Network] = (),
+) -> bytes:
     """Return a Linux packet filter (BPF) that accepts UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
 
     It also accepts fragments of UDP, and packets with a VLAN tag that the kernel has not removed. ``tunnels``: accept
-    all tunnels, too. ``interfaces``: if any, accept only packets of the interfaces with these indexes.
+    all tunnels, too. ``interfaces``: if any, accept only packets of the interfaces with these indexes. ``networks``:
+    if any, a datagram also has to be from or to one of these, or be a tunnel that may have such a datagram inside.
     """
     accepted_ethertypes = set(_VLANS)
     if tunnels:
@@ -117,7 +150,7 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     code.add(_AND, 15)
     code.add(_SHIFT_LEFT, 2)
     code.add(_TO_X)
-    _compare_datagram(code, "IPv4", (_LOAD_HALF_AT_X, _LOAD_WORD_AT_X), _IP, ports, tunnels)
+    _compare_datagram(code, "IPv4", _IPV4_LAYOUT, ports, tunnels, then="addresses IPv4")
 
     code.label("IPv6")
     code.add(_LOAD_BYTE, _IP + 6)  # next header
@@ -125,34 +158,61 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     if tunnels:
         code.compare(sorted(OVER_IPV6), "take IPv6")
     code.add(_IF_EQUAL, PROTOCOL_UDP, otherwise="drop IPv6")
-    _compare_datagram(code, "IPv6", (_LOAD_HALF, _LOAD_WORD), _IP + 40, ports, tunnels)
+    _compare_datagram(code, "IPv6", _IPV6_LAYOUT, ports, tunnels, then="addresses IPv6")
+
+    for layout in _IPV4_LAYOUT, _IPV6_LAYOUT:
+        code.label(f"addresses IPv{layout.version}")
+        if not 0 < len(networks) <= _MAX_NETWORKS:
+            code.add(_RETURN, LARGEST_FRAME)
+            continue
+        _compare_addresses(code, layout, networks)
+        if tunnels or not ports:  # without ports, expression_filter.py always looks inside tunnels over UDP
+            name = f"tunnel IPv{layout.version}"
+            _compare_datagram(code, name, layout, PORTS, tunnels=True, then=f"take {name}")
+        code.add(_RETURN, 0)
     return code.program()
 
 
 def _compare_datagram(
-    code: _FilterProgram, name: str, loads: tuple[int, int], udp_at: int, ports: Collection[int], tunnels: bool
+    code: _FilterProgram, name: str, layout: _Layout, ports: Collection[int], tunnels: bool, *, then: str
 ) -> None:
-    """Append instructions that accept only UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
+    """Append instructions that jump to ``then`` for a datagram from or to ``ports``, or for any if there are none.
 
-    ``name``: "IPv4" or "IPv6", for the labels. ``loads``: the codes of the instructions that load 16 and 32 bits.
-    ``udp_at``: the offset of the UDP header, but for IPv4 that of the IP header, whose length the kernel adds.
-    ``tunnels``: accept tunnels over UDP, too.
+    ``name``: makes the labels unique. ``tunnels``: do the same for tunnels over UDP.
     """
-    load_half, load_word = loads
     if ranges := _port_ranges(ports, tunnels):
-        for port_at in (udp_at, udp_at + 2):
-            code.add(load_half, port_at)
+        for port_at in (layout.udp_at, layout.udp_at + 2):
+            code.add(layout.load_half, port_at)
             for first, last in ranges:
-                code.compare_range(first, last, f"take {name}")
-        if tunnels:
-            code.add(load_word, udp_at + 8)
-            code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
+                code.compare_range(first, last, f"match {name}")
+        if tunnels:  # this comes last, because the kernel drops a packet that is too short for a load
+            code.add(layout.load_word, layout.udp_at + 8)
+            code.compare([int.from_bytes(VXLAN_START, "big")], f"match {name}")
     else:
-        code.add(_RETURN, LARGEST_FRAME)
+        code.add(_JUMP, then=then)
     code.label(f"drop {name}")
     code.add(_RETURN, 0)
+    code.label(f"match {name}")
+    code.add(_JUMP, then=then)
     code.label(f"take {name}")
     code.add(_RETURN, LARGEST_FRAME)
+
+
+def _compare_addresses(code: _FilterProgram, layout: _Layout, networks: Collection[Network]) -> None:
+    """Append instructions that accept a packet from or to one of ``networks``, and continue for any other."""
+    for words in layout.addresses:
+        for slot, word_at in enumerate(words):  # in the kernel, loading from the packet takes far more code
+            code.add(_LOAD_WORD, _IP + word_at)
+            code.add(_SAVE, slot)
+        for network in (network for network in networks if network.version == layout.version):
+            mismatch = f"after {len(code.code)}"
+            values, masks = (struct.unpack(f">{len(words)}I", ip.packed) for ip in (network[0], network.netmask))
+            for slot, (value, mask) in enumerate(zip(values, masks, strict=True)):
+                code.add(_LOAD_SAVED, slot)
+                code.add(_AND, mask)
+                code.add(_IF_EQUAL, value, otherwise=mismatch)
+            code.add(_RETURN, LARGEST_FRAME)
+            code.label(mismatch)
 
 
 def _port_ranges(ports: Collection[int], tunnels: bool) -> list[tuple[int, int]]:
@@ -167,7 +227,7 @@ def _port_ranges(ports: Collection[int], tunnels: bool) -> list[tuple[int, int]]
 
 
 def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str:
-    """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
+    """Return the filter of ``udp_filter`` in the language of pcap-filter(7), without networks."""
     ranges = _port_ranges(ports, tunnels)
     terms = [f"udp port {low}" if low == high else f"udp portrange {low}-{high}" for low, high in ranges] or ["udp"]
     terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {FRAGMENT_BITS} != 0)")

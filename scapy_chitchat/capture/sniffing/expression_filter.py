@@ -10,29 +10,32 @@ from __future__ import annotations
 import struct
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
-from typing import Any
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
-from scapy_chitchat.capture.reassembly import Payload, Piece, Reassembler
+from scapy_chitchat.capture.reassembly import Payload, Piece
 from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter, SkippedFrame
-from scapy_chitchat.capture.udp_finder import UdpFinder
+from scapy_chitchat.capture.udp_finder import PacketId, UdpFinder, UdpPacket
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from scapy_chitchat.wire.headers import MAGIC_BYTES
 
 
-class _FragmentPeek(Reassembler):
-    """Passes a first fragment off as a whole packet, and notes the keys of the fragments in the current frame."""
+class _FrameFragments:
+    """Notes which IP fragments one frame holds. There can be several, since a tunnel may be fragmented too."""
 
-    first_keys: list[bytes]
-    """There can be several, because both a tunnel and the packet inside it may be fragmented."""
-    later_key: bytes
+    def __init__(self) -> None:
+        self.first_keys: list[bytes] = []
+        """The keys of the packets that start in this frame, outermost first."""
+        self.later_key: bytes | None = None
+        """The key of the packet that this frame continues. We can't see any headers inside that one."""
 
-    def add(self, packet_id: Any, piece: Piece, confirmed_time: float) -> Payload | None:
+    def add(self, packet_id: PacketId, piece: Piece, confirmed_time: float) -> Payload | None:
+        """Note a fragment. A first one has the UDP header that we need, so we let it pass for the whole packet."""
         source, destination, ident, _, encapsulation = packet_id
+        # Two VLANs or virtual networks can use the same addresses. PortFilter expects the identification at the end.
         key = encapsulation.network.encode() + source + destination + ident.to_bytes(4, "big")
         if piece.offset:
             self.later_key = key
@@ -51,8 +54,7 @@ class ExpressionFilter(PortFilter):
         self._expression = expression
         self._matches_ipv4 = lru_cache(maxsize=16384)(lambda ends: self._matches(*struct.unpack(">4s4sHH", ends)))
         self.counters = Counters()
-        self._peek = _FragmentPeek(self.counters)
-        self._finder = UdpFinder(self.counters, self._peek)
+        """Only the number of tunnels is of interest."""
 
     def select(self, frames: Iterable[Frame | None]) -> Iterator[Frame | SkippedFrame | None]:
         """Yield the wanted frames, a SkippedFrame for each of the others, and each None."""
@@ -76,26 +78,32 @@ class ExpressionFilter(PortFilter):
         return is_on_port and self._expression.matches(source, destination, *ports)
 
     def _classify(self, frame: Frame) -> Sequence[Frame]:
-        peek = self._peek
-        peek.first_keys, peek.later_key = [], b""
+        """Return the frames to pass on now that this one has arrived."""
+        fragments = _FrameFragments()
         tunnels_before = self.counters.tunnels
         try:
-            udp = self._finder.find(frame, frame, ())
+            udp = UdpFinder(self.counters, fragments).find(frame, frame, ())
         except KeyError:
             return [frame]  # the reader reports the unknown link type
         except (IndexError, struct.error, TooDeep):
             udp = None
 
-        if self.counters.tunnels > tunnels_before and not self._tunnels:
+        is_in_tunnel = self.counters.tunnels > tunnels_before
+        if is_in_tunnel and not self._tunnels:
             is_wanted = False
-        elif udp:
-            is_wanted = self._matches(udp.ip.source, udp.ip.destination, udp.source_port, udp.destination_port)
-        elif not peek.later_key:
-            is_wanted = False
-        elif not peek.first_keys:
-            return self._later_fragment(peek.later_key, frame)
-        else:  # the tunnel's other fragments need a verdict now, so if we don't know yet, err toward keeping them
-            is_wanted, _ = self._verdicts.get(peek.later_key, (True, 0))
-
-        released = [held for key in peek.first_keys for held in self._settle(key, frame, is_wanted=is_wanted)]
+        elif fragments.later_key and not fragments.first_keys:
+            return self._later_fragment(fragments.later_key, frame)
+        else:
+            is_wanted = self._has_wanted_contents(udp, fragments)
+        released = [held for key in fragments.first_keys for held in self._settle(key, frame, is_wanted=is_wanted)]
         return [*released, frame] if is_wanted else []
+
+    def _has_wanted_contents(self, udp: UdpPacket | None, fragments: _FrameFragments) -> bool:
+        if udp:
+            return self._matches(udp.ip.source, udp.ip.destination, udp.source_port, udp.destination_port)
+        if not fragments.later_key:
+            return False
+        # This starts a tunnel's packet, which carries a later fragment. The rest of that packet needs a verdict now,
+        # so if we don't know yet, we err toward keeping it.
+        is_wanted, _ = self._verdicts.get(fragments.later_key, (True, 0))
+        return is_wanted

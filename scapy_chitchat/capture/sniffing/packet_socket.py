@@ -19,6 +19,7 @@ from scapy_chitchat.capture.files.frame import ETHERNET, LARGEST_FRAME, Frame, P
 from scapy_chitchat.capture.files.sources import CaptureError
 from scapy_chitchat.capture.sniffing.bpf import udp_filter
 from scapy_chitchat.capture.writing import direction_option, name_option
+from scapy_chitchat.net.filter_expression import Network
 from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE, hardware
 
 ANY = "any"
@@ -68,7 +69,8 @@ class PacketSocket:
     """A live capture of UDP datagrams. Iterating yields frames forever, and None whenever there is no frame to read.
 
     ``ports``: only capture datagrams to or from these UDP ports. ``tunnels``: also capture all tunnelled packets.
-    ``promiscuous``: also capture frames addressed to other machines. This has no effect on ``any``.
+    ``promiscuous``: also capture frames addressed to other machines. This has no effect on ``any``. ``networks``: see
+    ``udp_filter``.
 
     Raises CaptureError if an interface doesn't exist, and PermissionError if the user isn't allowed to capture.
     """
@@ -81,7 +83,13 @@ class PacketSocket:
     """True if, after a None, all frames up to now have been yielded."""
 
     def __init__(
-        self, names: Sequence[str], ports: Collection[int] = (), *, tunnels: bool = False, promiscuous: bool = True
+        self,
+        names: Sequence[str],
+        ports: Collection[int] = (),
+        *,
+        tunnels: bool = False,
+        promiscuous: bool = True,
+        networks: Collection[Network] = (),
     ) -> None:
         kinds = {_hardware(name) for name in names if name != ANY}
         indexes = [] if ANY in names else [socket.if_nametoindex(name) for name in names]
@@ -97,7 +105,7 @@ class PacketSocket:
         protocol = 0 if is_bound else socket.htons(_ALL_PROTOCOLS)
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, protocol)
         try:
-            self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else indexes))
+            self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else indexes, networks=networks))
             if is_bound:
                 self._socket.bind((names[0], _ALL_PROTOCOLS))
             else:
