@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -13,7 +14,8 @@ from typing import Any
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
-from scapy_chitchat.capture.files.reader import CaptureFile, in_time, numbered_in_time, take_later_captures
+from scapy_chitchat.capture.files.reader import CaptureFile, first_time, numbered_in_time, take_later_captures
+from scapy_chitchat.capture.files.remote import is_remote
 from scapy_chitchat.capture.files.rotated import is_being_written, within
 from scapy_chitchat.capture.files.sources import (
     CaptureError,
@@ -67,6 +69,12 @@ class CaptureSet:
         self._opened: set[Source] = set()
         self._ended: set[Source] = set()
         self._being_read: dict[Source, CaptureFile] = {}
+        self._checked: set[Source] = set()
+        """The captures that are known to have a readable frame, or whose error has been reported."""
+        self.with_trailing_bytes: list[str] = []
+        """The names of the captures that had other bytes after their compressed data."""
+        self.linktype: int | None = None
+        """The link type of the first capture that was read."""
 
     @property
     def has_pipes(self) -> bool:
@@ -131,8 +139,28 @@ class CaptureSet:
         """
         self._ended.clear()
         read = partial(self._frames, counters or self.counters, report, before_waiting)
-        frames = in_time(self.files, read, as_given=self.as_given)
+        frames = numbered_in_time(dict(enumerate(self.files)), read, as_given=self.as_given, peek=self._peek)
         return chain(frames, self._later_frames(read)) if self.has_generators else frames
+
+    def _peek(self, file: Source) -> float:
+        """Return a capture's ``first_time``, and save ``check_unreached`` from opening it again."""
+        time = first_time(file)
+        if time < inf:
+            self._checked.add(file)
+        return time
+
+    def check_unreached(self) -> None:
+        """Report the unreadable captures that we stopped too early to reach. They always come last in a merge.
+
+        We can't do this at the start, because a later capture may only be created while an earlier one is read.
+        """
+        unreached = [file for file in self.files if file not in self._opened and file not in self._checked]
+        self._checked.update(unreached)
+        for file in unreached:
+            # Opening thousands of files would defeat the purpose of as_given, and a pipe or a URL may block.
+            is_passed_over = self.as_given and os.path.exists(file)
+            if not (is_passed_over or is_remote(file) or is_pipe(file)):
+                next(self._frames(Counters(), None, None, file), None)
 
     def _later_frames(self, read: Callable[[Source], Iterator[Frame]]) -> Iterator[Frame]:
         """Add the captures that generators yielded after their packets to the set, and yield their frames."""
@@ -178,10 +206,17 @@ class CaptureSet:
             if not is_growing:
                 self._fail(error, report or self.report)
         finally:
-            self._being_read.pop(file, None)
+            if capture := self._being_read.pop(file, None):
+                self._note_properties(capture)
         self._ended.add(file)
         if has_frames and not is_readable:  # none of its frames had a supported link type
             self.failed = True
+
+    def _note_properties(self, capture: CaptureFile) -> None:
+        if self.linktype is None:
+            self.linktype = capture.linktype
+        if capture.has_trailing_bytes and capture.name not in self.with_trailing_bytes:
+            self.with_trailing_bytes.append(capture.name)
 
     def _fail(self, error: CaptureError, report: Callable[[str], None] | None) -> None:
         self.failed = True

@@ -181,8 +181,10 @@ class CaptureWriter:
 
     def name_interfaces(self, linktype: int, names: Iterable[str]) -> None:
         """Describe the interfaces of a live capture before their first frames. Call ``begin`` first."""
+        if self._is_unchanged:
+            return
         for number, name in enumerate(names):
-            self._add_interface((linktype, _NANOSECONDS, number, name_option(name)))
+            self._add_interface((linktype, _NANOSECONDS, number, name_option(name) if name else b""))
 
     def statistics(self, dropped: int, nanoseconds: int) -> None:
         """Record how many frames were dropped up to a time. Wireshark shows it in the properties of the file."""

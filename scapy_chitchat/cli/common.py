@@ -69,7 +69,7 @@ def require_extra(feature: str, extra: str, *modules: str) -> None:
 
 
 @contextmanager
-def convert_errors(*caught: type[Exception], to: type[Exception]) -> Iterator[None]:
+def convert_errors(*caught: type[Exception], to: Callable[[str], Exception]) -> Iterator[None]:
     """Convert the ``caught`` exceptions to another type with the same message. The type decides the exit code."""
     try:
         yield

@@ -20,6 +20,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
+from functools import cache
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage, complain
@@ -49,6 +50,8 @@ class Option:
     show_default: bool = True
     is_counted: bool = False
     """True for a flag whose value is how often it was given."""
+    has_effect: bool = True
+    """False if it's only accepted so that another program's command lines work. The help just lists its name."""
     former: str = ""
     """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
@@ -153,6 +156,7 @@ class Parameter:
     panel: str | None
 
 
+@cache  # resolving the annotations is a noticeable part of a command's startup time
 def parameters_of(run: Callable[..., int | None]) -> tuple[dict[str, type], list[Parameter]]:
     """Return a command's option groups, keyed by parameter name, and a flat list of all its options and arguments."""
     hints = get_type_hints(run, include_extras=True)

@@ -18,6 +18,7 @@ import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import MISSING, replace
+from functools import partial
 from importlib import import_module
 from typing import Annotated, Any, NamedTuple, TextIO, cast, get_args
 
@@ -28,6 +29,7 @@ from scapy_chitchat import __version__
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
+from scapy_chitchat.cli.given_options import check_given
 from scapy_chitchat.cli.typer_speedup import skip_conversion
 from scapy_chitchat.util import shell
 
@@ -115,7 +117,20 @@ class _TidyHelp:
 
 
 class _SingleCommand(_TidyHelp, TyperCommand):
-    pass
+    def make_parser(self, ctx: Any) -> Any:
+        """Return typer's parser, extended to check which options were typed. Only the parser knows that."""
+        parser: Any = super().make_parser(ctx)
+        parse = parser.parse_args
+
+        def parse_and_check(args: list[str]) -> Any:
+            values, rest, given = parse(args)
+            if not ctx.resilient_parsing:  # which is set for shell completion
+                with convert_errors(WrongUsage, to=partial(typer.BadParameter, ctx=ctx)):
+                    check_given(ctx.info_name, [option for option in given if option.param_type_name == "option"])
+            return values, rest, given
+
+        parser.parse_args = parse_and_check
+        return parser
 
 
 class CommandGroup(_TidyHelp, TyperGroup):
@@ -186,10 +201,11 @@ def _add_commands(
             _add_commands(group, module.__name__, declared.commands, words)
             app.add_typer(group, name=name, rich_help_panel=heading)
         else:
+            _, parameters = parameters_of(declared.run)
             register = app.command(
                 name,
                 cls=_SingleCommand,
-                help=_help(summary, declared.more, declared.examples),
+                help=_help(summary, declared.more + _without_effect(parameters), declared.examples),
                 context_settings={"obj": _ShortHelp(summary, declared.more, declared.examples, declared.everyday)},
                 no_args_is_help=not declared.bare,
                 rich_help_panel=heading,
@@ -199,6 +215,13 @@ def _add_commands(
 
 def _group_hint(group: str) -> str:
     return f"Run '{group} COMMAND -h' for common options, or use --help for all."
+
+
+def _without_effect(parameters: list[Parameter]) -> str:
+    """Return the paragraph that lists the options which the help's tables leave out, if there are any."""
+    options = (parameter.declared for parameter in parameters if isinstance(parameter.declared, Option))
+    usages = ", ".join(option.usage for option in options if not option.has_effect)
+    return usages and f"\n\nAccepted, but ignored: {usages}."
 
 
 def _help(summary: str, more: str, examples: tuple[str, ...]) -> str:
@@ -278,7 +301,7 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
             callback=_converter(declared, parameter.kind),
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and has_real_default,
-            hidden=hidden,
+            hidden=hidden or not declared.has_effect,
             count=declared.is_counted,
         )
     # Typer knows that a list is a repeatable option, but it doesn't support Sequence.

@@ -44,7 +44,7 @@ def help_of(command):
 
 
 def options_in(text):
-    return set(re.findall(r"(?<![\w-])--?[a-zA-Z][a-z-]*", text))
+    return set(re.findall(r"(?<![\w-])--?[a-zA-Z][a-z0-9-]*", text))
 
 
 def test_version_prints_the_program_name_and_three_numbers():
@@ -176,8 +176,11 @@ def test_short_help_warns_that_a_command_damages_the_node(command, warning):
 @pytest.mark.parametrize("command", RUNNABLE_COMMANDS)
 def test_full_help_has_every_paragraph_and_option(command):
     text = help_of(command)
-    names = {name for option in declared_options(command) for name in option.declared.names}
-    assert listed_options(text) == names | {"-h", "--help"}
+    options = [option.declared for option in declared_options(command)]
+    names = {name for option in options for name in option.names}
+    ignored = {name for option in options if not option.has_effect for name in option.names}
+    assert listed_options(text) == (names - ignored) | {"-h", "--help"}
+    assert options_in("".join(re.findall("Accepted, but ignored: (.*)", text))) == ignored
     assert " ".join(declaration_of(command).more.split()) in " ".join(text.split())
 
 

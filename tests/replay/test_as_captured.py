@@ -68,6 +68,20 @@ def test_as_captured_delivers_packets_from_and_to_their_captured_addresses(tmp_p
         assert receiver.socket.recvfrom(65536) == (LARGE_SYN, ("127.0.0.2", 7280))
 
 
+@pytest.mark.parametrize("words", [["-i", "lo"], ["--intf1=lo"]])
+def test_interface_alone_implies_as_captured(tmp_path, udp_receiver, words):
+    capture = write_datagrams(tmp_path / "in.pcapng", "127.0.0.2:7280", udp_receiver.endpoint, [LARGE_SYN])
+    assert run("replay", *words, capture).returncode == 0
+    assert udp_receiver.receive() == LARGE_SYN
+
+
+@pytest.mark.parametrize("option", ["--to", "-w"])
+def test_interface_with_an_empty_target_sends_nothing(tmp_path, udp_receiver, option):
+    capture = write_datagrams(tmp_path / "in.pcapng", "127.0.0.2:7280", udp_receiver.endpoint, [LARGE_SYN])
+    assert run("replay", "-i", "lo", option, "", capture).returncode == 2
+    assert udp_receiver.received() == []
+
+
 def test_as_captured_gives_a_real_node_nothing_from_another_cluster(node, udp_receiver, tmp_path):
     payloads = [captured.data for captured in islice(read_messages(THREE_NODES_PCAP), 30)]
     capture = write_datagrams(tmp_path / "in.pcapng", udp_receiver.endpoint, node.address, payloads)

@@ -92,10 +92,14 @@ def page() -> Iterator[str]:
         only lose the messages."""
     )
     yield paragraph(
+        """If `read` or `replay` is started with SIGINT ignored, as a script's background jobs are, it keeps ignoring
+        Ctrl-C. Stop it with SIGTERM instead."""
+    )
+    yield paragraph(
         f"""If a command has endless input and you pipe its output to a program such as `head`, it stops when that
-        program exits. A command that only prints exits quietly with 0, unless it has already failed. One that sends
-        messages, gives a verdict or writes files stops as if you had pressed Ctrl-C, unless you set a limit such as
-        `--seconds`. It can't tell in advance whether an input pipe will end, so it keeps working for
+        program exits. A command that only prints exits quietly with 0, unless a capture couldn't be read. One that
+        sends messages, gives a verdict or writes files stops as if you had pressed Ctrl-C, unless you set a limit such
+        as `--seconds`. It can't tell in advance whether an input pipe will end, so it keeps working for
         {GRACE_SECONDS:g} seconds, and then looks for the end in the next {MAX_READ_AHEAD >> 20} MiB. To be sure that a
         larger capture is read to the end, pass its file name instead of piping it in."""
     )

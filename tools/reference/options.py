@@ -125,6 +125,11 @@ def _options(name: str, all_commands: dict[str, Any], shared_rows: dict[str, tup
             links.append(f"{link} (except {missing})" if missing else link)
     if links:
         yield paragraph(f"Shared options: {', '.join(links)}.")
+    if ignored := [param for param in command.params if param.hidden and not param.name.startswith("former_")]:
+        usages = ", ".join(_row(param)[0] for param in ignored)
+        yield paragraph(
+            f"These [tcpdump flags](../capturing.md#if-you-know-tcpdump) are accepted, but ignored: {usages}."
+        )
 
 
 def _without_repeats(rows: list[Row], base_name: str, base_command: Any) -> list[Row]:
@@ -175,7 +180,7 @@ def _former_names(all_commands: dict[str, Any]) -> Iterator[str]:
     for name, command in all_commands.items():
         options = {param.name: param.opts for param in command.params}
         for param in command.params:
-            if param.hidden:
+            if param.name.startswith("former_"):
                 current_names = options[param.name.removeprefix("former_")]
                 rows.append((code(name), code(*param.opts), code(*current_names)))
     yield "## Former names"

@@ -93,7 +93,11 @@ def magic_of(start: bytes) -> bytes:
 
 
 def decompressed(
-    magic: bytes, start: bytes, more: Callable[[], bytes], captures: tuple[bytes, ...] = ()
+    magic: bytes,
+    start: bytes,
+    more: Callable[[], bytes],
+    captures: tuple[bytes, ...] = (),
+    on_trailing_bytes: Callable[[], None] = lambda: None,
 ) -> Iterator[bytes]:
     """Yield the decompressed bytes of a file in pieces. Several compressed streams in a row are read as one.
 
@@ -131,3 +135,5 @@ def decompressed(
         last_magic += b"\x08"  # its only compression method, because two bytes often occur by chance
     if any(marker in data for marker in (last_magic, *captures)):
         raise Damaged("is damaged")
+    if data:
+        on_trailing_bytes()

@@ -63,6 +63,11 @@ class CaptureFile:
         """The link type of the first interface, or None if the reader hasn't reached it yet."""
         return self._feed.linktype
 
+    @property
+    def has_trailing_bytes(self) -> bool:
+        """True once reading has ended at bytes that follow the compressed data."""
+        return self._feed.has_trailing_bytes
+
     def find_end_of_pipe(self) -> bool:
         """Return True if the capture is a pipe whose end can be reached right now. Any thread may call this."""
         return self._feed.pipe is not None and self._feed.pipe.find_end()
@@ -97,13 +102,18 @@ def in_time(
 
 
 def numbered_in_time(
-    sources: Mapping[int, Source], read: Callable[[Source], Iterable[Frame]], *, as_given: bool
+    sources: Mapping[int, Source],
+    read: Callable[[Source], Iterable[Frame]],
+    *,
+    as_given: bool,
+    peek: Callable[[Source], float] | None = None,
 ) -> Iterator[Frame]:
-    """Do the same as ``in_time``, for captures that already have their numbers."""
+    """Do the same as ``in_time``, for captures that already have their numbers. ``peek`` replaces ``first_time``."""
+    peek = peek or first_time
     if as_given or len(sources) < 2 or any(hasattr(source, "read") for source in sources.values()):
         return chain.from_iterable(_with_number(number, read(source)) for number, source in sources.items())
     # Peeking at a pipe would consume its first frames, so it counts as starting before everything else.
-    first = {number: float("-inf") if is_pipe(source) else first_time(source) for number, source in sources.items()}
+    first = {number: float("-inf") if is_pipe(source) else peek(source) for number, source in sources.items()}
     return merged(first, lambda number: read(sources[number]), _tie_ranks(sources, first))
 
 

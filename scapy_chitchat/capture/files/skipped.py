@@ -46,6 +46,11 @@ def skipped_notes(skipped: Sequence[SkippedFile]) -> list[str]:
     return list(map(one_line, lines))
 
 
+def trailing_bytes_note(name: str) -> str:
+    """Return the line about a compressed capture that is followed by something else."""
+    return f"{name}: ignored the trailing bytes after the compressed data, which may hide another capture"
+
+
 def _explanation(file: SkippedFile) -> str:
     reason = file.reason
     if not is_named_like_a_capture(file.path):

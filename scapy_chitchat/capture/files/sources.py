@@ -130,6 +130,8 @@ class Feed:
         """The size of the file on disk, before any decompression. None if the source isn't a regular file."""
         self.failure = ""
         """Why reading ended early, such as "is damaged". Empty if it didn't."""
+        self.has_trailing_bytes = False
+        """True once reading has ended at bytes that follow the compressed data."""
         self._opened: IO[bytes] | None = None
         self._surplus = b""
         """The bytes that ``skip`` read beyond what it had to skip."""
@@ -200,10 +202,14 @@ class Feed:
             magic = magic_of(start)
             if not magic:
                 return start
-            pieces = decompressed(magic, start, partial(self._read, CHUNK), (*PCAP_MAGICS, PCAPNG_MAGIC))
+            more = partial(self._read, CHUNK)
+            pieces = decompressed(magic, start, more, (*PCAP_MAGICS, PCAPNG_MAGIC), self._note_trailing_bytes)
             self._read = lambda _size, pieces=pieces: next(pieces, b"")  # the default binds this layer's iterator
             self._reads_ahead = True
         raise CaptureError(f"{self.name}: the file has more than {MAX_COMPRESSION_LAYERS} layers of compression")
+
+    def _note_trailing_bytes(self) -> None:
+        self.has_trailing_bytes = True
 
     def _skip_text(self, *, is_compressed: bool) -> bytes:
         """Return the first bytes of the capture or the compressed data that follows any text. Raises CaptureError."""

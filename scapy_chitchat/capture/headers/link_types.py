@@ -384,6 +384,27 @@ def ip_offset(linktype: int, data: bytes) -> int | None:
     return None
 
 
+_MAC_SIZE = 6
+_COOKED_ADDRESS_AT: dict[Opener, int] = {_linux_cooked: 6, _linux_cooked_2: 12}
+"""Where Linux cooked headers have the sender's address, which follows its length."""
+
+
+def mac_addresses(linktype: int, data: bytes) -> tuple[bytes, ...]:
+    """Return the sender's and the receiver's MAC address in a readable frame, even inside a wrapper such as PKTAP.
+
+    A Linux cooked header only has the sender's, and some link types have neither.
+    """
+    step: NextHeader | Guess | None = NextHeader(LINKS[linktype], 0)
+    while isinstance(step, NextHeader) and step.then not in (ip, unknown):
+        header = data[step.at :]
+        if step.then is ethernet:
+            return header[_MAC_SIZE : 2 * _MAC_SIZE], header[:_MAC_SIZE]
+        if at := _COOKED_ADDRESS_AT.get(step.then):
+            return (header[at : at + _MAC_SIZE],) if header[at - 1] == _MAC_SIZE else ()
+        step = step.then(data, step.at)
+    return ()
+
+
 def link_header(linktype: int, data: bytes) -> bytes:
     """Return the Ethernet header before the IP packet of a frame, with VLAN tags.
 

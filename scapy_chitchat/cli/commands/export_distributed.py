@@ -14,6 +14,7 @@ from scapy_chitchat import __version__
 from scapy_chitchat.capture import notes
 from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.capture.files.remote import is_remote
+from scapy_chitchat.capture.files.skipped import trailing_bytes_note
 from scapy_chitchat.capture.files.sources import is_pipe, name_of
 from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, CommandFailed, complain, require_extra
 from scapy_chitchat.cli.printing.summary import show_tables
@@ -48,7 +49,7 @@ def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: C
         return INTERRUPTED
     place = outcome.place
     counters = place.reader.counters
-    complain(*place.troubles)
+    complain(*place.troubles, *map(trailing_bytes_note, place.with_trailing_bytes))
     show_tables(outcome.files, outcome.rows, options.output)
     if not (place.messages or place.troubles):
         complain(captures.nothing_found(options.ports, counters))

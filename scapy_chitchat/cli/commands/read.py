@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code
 from scapy_chitchat.cli.declarations import Command
-from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, warn_of_filter_among
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, split_off_filter
 from scapy_chitchat.cli.options.shared import Files, ReadOptions, saves_file
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.util.closed_output import only_printing
@@ -32,19 +32,23 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
     from scapy_chitchat.cli.reading.captures import Sources
 
     options.check_flags()
-    if options.inputs:
-        options = replace(options, expression=_filter(files))
-        files = list(options.inputs)
-    elif not files:
-        raise WrongUsage("Missing argument 'FILE'")
-    else:
-        warn_of_filter_among(files, "to use a filter, put -r before the capture")
+    files, expression = _files_and_filter(options, files)
+    options = replace(options, expression=expression)
+    if expression:
+        explain_limits(expression)
     output = Output(options)
-    sources = Sources(files, output.counters, as_given=options.as_given, silent=not options.prints_messages)
+    sources = Sources(
+        files,
+        output.counters,
+        as_given=options.as_given,
+        silent=not options.prints_messages,
+        filter_advice="to use a filter, put -r before the capture",
+    )
     period = TimeRange(options.since, options.until, sources.files)
     interrupted = False
 
     def code() -> int:
+        sources.finish()
         return exit_code(interrupted=interrupted, failed=sources.failed)
 
     # If printing is all we do, we can exit as soon as nobody reads the output. A -w file must still be finished.
@@ -54,6 +58,7 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
         except KeyboardInterrupt:
             interrupted = True
             sys.stdout.flush()
+        sources.finish()
         output.print_tables()
     if not output.totals.messages and not interrupted and not sources.failed:
         complain(sources.nothing_found(options.ports))
@@ -63,12 +68,14 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
     return code()
 
 
-def _filter(words: list[str]) -> Expression | None:
+def _files_and_filter(options: ReadOptions, words: list[str]) -> tuple[list[str], Expression | None]:
+    if not options.inputs:
+        if not words:
+            raise WrongUsage("Missing argument 'FILE'")
+        return split_off_filter(words)
     pipe = "pipe 'tcpdump -w -' into 'scapy-chitchat read -r -', but filter ports in read, which keeps large messages"
     expression = parse_filter(words, if_unsupported=pipe, if_no_filter="to read several captures, put -r before each")
-    if expression:
-        explain_limits(expression)
-    return expression
+    return list(options.inputs), expression
 
 
 def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRange) -> None:
@@ -83,10 +90,7 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
         if not saves_up_to_count:  # with -c, the file should get all the messages that were asked for
             opened.enter_context(stopping_live_pipes(sources))
         opened.enter_context(sources.progress())
-        # Workers have neither the frames for -e nor the earlier messages for -ttt and -ttttt.
-        needs_one_process = options.count or options.link_layer or options.time_style in (3, 5)
-        # workers print in batches, which would delay messages that arrive through a pipe
-        if options.jobs > 1 and not needs_one_process and not sources.has_pipes:
+        if _can_use_workers(sources, options):
             from scapy_chitchat.cli.printing.parallel import show_with_workers
 
             shown = show_with_workers(sources, output, options, period)
@@ -110,7 +114,19 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
             writer.flush()
             sys.stdout.flush()
             complain(f"{counted(number, 'message')} written")
+        if writer and not writer.packets and sources.linktype is not None:
+            # tcpdump rejects a file without an interface, and also a merged one whose link types differ.
+            writer.flush()
+            writer.name_interfaces(sources.linktype, [""])
     sys.stdout.flush()
+
+
+def _can_use_workers(sources: Sources, options: ReadOptions) -> bool:
+    if options.jobs == 1 or options.count:
+        return False
+    from scapy_chitchat.cli.printing.tcpdump_format import works_in_batches
+
+    return works_in_batches(options) and not sources.has_pipes  # batches would delay the messages from a pipe
 
 
 def _flush(writer: CaptureWriter) -> None:
@@ -126,19 +142,18 @@ FILE can be a pcap or pcapng capture, a folder of captures, or - for standard in
 gzip, zstd, xz, lz4 or bzip2. If you give several, they are merged in time order. Messages are detected on any UDP port,
 even if they are fragmented or inside a tunnel.
 
-Use filters to print only the messages you're interested in. Add -w to save the original packets of those messages to a
-new capture.
+To select messages, use the filter options, or put a tcpdump filter after the files. Add -w to save their original
+packets to a new capture.
 """,
     examples=(
         "scapy-chitchat read capture.pcap",
         "scapy-chitchat read -v --type SynAck,Ack --node indexer-0 capture.pcap",
         "scapy-chitchat read --json capture.pcapng | jq .delta",
-        "scapy-chitchat read -X -r capture.pcap udp port 7280 and host 10.0.0.1",
+        "scapy-chitchat read -X capture.pcap udp port 7280 and host 10.0.0.1",
         "scapy-chitchat read --fields frame,time,type,digest.node_id capture.pcap",
         "scapy-chitchat read --since +10 --until +12.5 --from indexer-0 --to '10.0.0.*' -w part.pcapng capture.pcap",
         "scapy-chitchat read --rows --fields time,delta.key,delta.value --status Delete capture.pcap",
         "scapy-chitchat read --summary --jobs auto *.pcap.gz",
-        "scapy-chitchat read --dedup captures/",
         "sudo tcpdump -i any -U -w - udp | scapy-chitchat read -",
     ),
     everyday=("-v", "--json", "--type", "--findings", "--node", "--key", "--from", "--to", "-c", "-w"),

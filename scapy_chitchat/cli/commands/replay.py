@@ -28,6 +28,7 @@ from scapy_chitchat.cli.common import (
     counted,
 )
 from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.expression import split_off_filter
 from scapy_chitchat.cli.options.shared import (
     CLUSTER_ID,
     FILTERS,
@@ -63,6 +64,8 @@ from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.text import one_line
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
+_HOW_TO_FILTER = "select messages with --from or --port, or save them with 'read -w' first"
+
 
 @dataclass(frozen=True)
 class DestinationOptions:
@@ -77,19 +80,21 @@ class DestinationOptions:
     as_captured: Annotated[
         bool, Option("--as-captured", "Inject whole packets, with their captured addresses, into the -i interface.")
     ] = False
-    interface: Annotated[str, Option("-i, --interface IFACE", "Network interface for --as-captured, such as lo.")] = ""
+    interface: Annotated[str, Option("-i, --interface, --intf1 IFACE", "Implies --as-captured.")] = ""
     allow_remote: AllowRemote = False
     verify: Annotated[bool, Option("--verify", "Afterwards, check that the node has stored what was sent.")] = False
 
     def __post_init__(self) -> None:
         if self.verify and (self.write or not self.to):
             raise WrongUsage("--verify queries the node, so it needs --to and cannot be used with -w")
+        if self.interface and not (self.as_captured or self.targets or self.write):
+            return  # tcpreplay's basic form. An empty --to doesn't count, since it's probably an unset shell variable.
         if not (self.to or self.write or self.as_captured):
             raise WrongUsage("specify a target: --to HOST:PORT, -w FILE, or --as-captured -i IFACE")
         if self.as_captured and (self.to or self.write):
             raise WrongUsage("--as-captured cannot be used with --to or -w")
         if self.as_captured != bool(self.interface):
-            raise WrongUsage("--as-captured and -i IFACE must be used together")
+            raise WrongUsage("--as-captured and -i IFACE must be used together, and without --to or -w")
         if self.to and len(set(self.targets)) > 1:
             complain(f"only the last --to ({one_line(self.to)}) is used: to reach several nodes, run replay for each")
 
@@ -239,9 +244,12 @@ def replay(
     """Send the messages of the files and print what happened. Return the exit code."""
     if target.write and not (timing.loop or timing.limit):
         raise WrongUsage("-w with --loop 0 would never end: specify a number of loops")
+    _, expression = split_off_filter(files)
+    if expression:
+        raise WrongUsage(f"replay doesn't take a filter such as {expression.text!r}: {_HOW_TO_FILTER}")
     address = target_address(target.to, target.allow_remote) if target.to else None
     rewriting = changes.rewriting(address)
-    sources = Sources(files, as_given=reading.as_given)
+    sources = Sources(files, as_given=reading.as_given, filter_advice=_HOW_TO_FILTER)
     period = TimeRange(filters.since, filters.until, sources.files)
     plan = ReplayPlan(
         captures=sources,
@@ -271,6 +279,7 @@ def replay(
 
     def output_closed() -> None:
         if writes_to_standard_output:
+            sources.finish()
             sys.exit(BAD_INPUT if sources.failed else 0)
         if not (timing.loop or timing.seconds or timing.limit):  # nothing else would stop this replay
             raise KeyboardInterrupt
@@ -278,6 +287,7 @@ def replay(
     with on_closed_output(output_closed):
         is_finished = _play(run, timing)
 
+    sources.finish()
     sys.stdout.flush()
     out = sys.stderr if answers.json else sys.stdout  # keep the summary out of the JSON
     to_file, to_node = bool(target.write), isinstance(run, NodeReplay)
@@ -385,7 +395,7 @@ capture started, use --fill-gaps.
         "    --map-node indexer-0=a --map-addr 10.0.0.1=127.0.0.2 capture.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --protocol 0 --new-generation \\\n    --fill-gaps capture.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --loop 0 --seconds 10m --verify \\\n    capture.pcap",
-        "sudo scapy-chitchat replay --as-captured -i lo \\\n    --loop 0 --rate 1000 capture.pcap",
+        "sudo scapy-chitchat replay -i lo --loop 0 --rate 1000 capture.pcap",
     ),
     everyday=("--to", "--allow-remote", "--verify", "--speed", "--cluster-id", "--to-loopback", "--fill-gaps"),
 )

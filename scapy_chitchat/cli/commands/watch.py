@@ -89,6 +89,7 @@ def watch(
             source.stop()
     capture_notes = closing_lines(source) if source else []
     complain(*notices, *capture_notes, *watcher.failures, *notes(watcher.counters))
+    sources.finish()
     capture_failed = source is not None and source.failure
     if watcher.failures or sources.failed or capture_failed:
         return BAD_INPUT

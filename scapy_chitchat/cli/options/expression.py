@@ -6,10 +6,14 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from glob import glob
 
 from scapy_chitchat.cli.common import WrongUsage, complain
 from scapy_chitchat.net.filter_expression import Expression, UnsupportedFilter, starts_like_filter
+
+_QUOTE = "[\"'\u2018\u2019\u201c\u201d]"
+"""Web pages and word processors often have curly quotes, and cmd.exe doesn't remove single ones."""
 
 
 def parse_filter(words: Sequence[str], *, if_unsupported: str, if_no_filter: str) -> Expression | None:
@@ -17,25 +21,60 @@ def parse_filter(words: Sequence[str], *, if_unsupported: str, if_no_filter: str
     text = " ".join(" ".join(words).split())
     if not text:
         return None
-    if display_filter := re.match(r"udp\.(src|dst|)port ?(?:==|eq) ?(\d+)", text):
-        equivalent = " ".join(filter(None, ["udp", display_filter[1], "port", display_filter[2]]))
-        raise WrongUsage(f"{display_filter[0]!r} is a Wireshark display filter: write {equivalent!r} instead")
-    if not starts_like_filter(text.lower()):
-        raise WrongUsage(f"{text.split()[0]!r} doesn't start a filter such as 'udp port 7280': {if_no_filter}")
     try:
         return Expression(text)
-    except UnsupportedFilter as error:
-        raise WrongUsage(f"{error} in a filter; {if_unsupported}") from None
     except ValueError as error:
+        if mistake := _common_mistake(text):
+            raise WrongUsage(mistake) from None
+        if not starts_like_filter(text.lower()):
+            first_word = text.split()[0]
+            raise WrongUsage(f"{first_word!r} doesn't start a filter such as 'udp port 7280': {if_no_filter}") from None
+        if isinstance(error, UnsupportedFilter):
+            raise WrongUsage(f"{error} in a filter; {if_unsupported}") from None
         raise WrongUsage(f"cannot use this filter: {error}") from None
 
 
+def _common_mistake(text: str) -> str:
+    """Return what is wrong with an invalid filter that was pasted from somewhere else, or "" if it wasn't."""
+    if bracketed := re.search(r"(?<![^\s(!])\[([0-9a-fA-F.]*:[0-9a-fA-F.]*:[0-9a-fA-F:.]*)\]", text):
+        return f"an address in a filter has no brackets: write 'host {bracketed[1]}'"
+    if field := re.search(r"\b(udp|ip|ipv6)\.(src|dst|)(?:port|addr)? ?(?:==|eq) ?([\w.:]+(/\d+)?)", text):
+        protocol, side, value, prefix_length = field.groups()
+        words = ["udp", side, "port"] if protocol == "udp" else [side, "net" if prefix_length else "host"]
+        equivalent = " ".join(filter(None, [*words, value]))
+        return f"{field[0]!r} is a Wireshark display filter: write {equivalent!r} instead"
+    if re.search(r"\bchitchat\.\w+\.|\b[a-z]\w*\.[a-z_.]+ ?([=!<>]=|contains |matches |in )", text):
+        return (
+            "that is a Wireshark display filter: use tcpdump's syntax, as in 'host 10.0.0.1', or options such as --key"
+        )
+    if quote := re.search(_QUOTE, text):
+        return f"the filter contains the quotation mark {quote[0]}, which your shell didn't remove: leave it out"
+    return ""
+
+
+def split_off_filter(words: Sequence[str]) -> tuple[list[str], Expression | None]:
+    """Separate the files on a command line from a filter that follows them. If in doubt, every word is a file."""
+    start = _filter_start(words)
+    text = " ".join(" ".join(words[start:]).split())
+    if start and " " in text:  # a single word, such as udp, could well be a mistyped name
+        with suppress(ValueError):
+            return list(words[:start]), Expression(text)
+    return list(words), None
+
+
 def warn_of_filter_among(files: Sequence[str], advice: str) -> None:
-    """Print ``advice`` if one of the arguments starts a filter. Existing files are exempt, even one called udp."""
-    for word in files:
-        if not os.path.lexists(word) and starts_like_filter(word) and not glob(word):
-            complain(f"{word!r} is being read as a file name; {advice}")
-            return
+    """Print ``advice`` if one of the arguments starts a filter."""
+    start = _filter_start(files)
+    if start < len(files):
+        complain(f"{files[start]!r} is being read as a file name; {advice}")
+
+
+def _filter_start(words: Sequence[str]) -> int:
+    """Return how many words come before one that starts a filter. Existing files are exempt, even one called udp."""
+    for index, word in enumerate(words):
+        if not os.path.lexists(word) and starts_like_filter(word) and not glob(word, recursive=True):
+            return index
+    return len(words)
 
 
 def explain_limits(expression: Expression, say: Callable[[str], None] = complain) -> None:

@@ -15,9 +15,17 @@ from scapy_chitchat.capture.sniffing.live import LiveSource
 from scapy_chitchat.capture.sniffing.packet_socket import ANY
 from scapy_chitchat.cli.common import MAX_OPTION_VALUE, CommandFailed, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Option
-from scapy_chitchat.cli.options.expression import explain_limits, parse_filter, warn_of_filter_among
+from scapy_chitchat.cli.options.expression import explain_limits, parse_filter
 from scapy_chitchat.cli.options.preloading import preload
-from scapy_chitchat.cli.options.shared import TCPDUMP, Numeric, ReadingOptions, Seconds, Write, check_choice
+from scapy_chitchat.cli.options.shared import (
+    LineBuffered,
+    Numeric,
+    ReadingOptions,
+    Seconds,
+    SnapLength,
+    Write,
+    check_choice,
+)
 from scapy_chitchat.net.filter_expression import Expression, starts_like_filter
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.output_files import is_stream
@@ -25,7 +33,6 @@ from scapy_chitchat.util.signals import set_deadline
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
 _Options = TypeVar("_Options", bound="LiveOptions")
-_WHOLE_PACKET = 65535
 _MAX_FILES = 500
 """The limit for -W. Files that only root may write are kept open, and a process can often have only 1,024 open."""
 _ONLY_PORTS = "only list ports, as in 'udp port 7280', because missing traffic makes a healthy cluster look broken"
@@ -104,20 +111,12 @@ class LiveOptions:
         ),
     ] = "auto"
     numeric: Numeric = False
-    line_buffered: Annotated[bool, Option("-l", "No effect: lines are always printed immediately.", panel=TCPDUMP)] = (
-        False
-    )
-    packet_buffered: Annotated[
-        bool, Option("-U", "No effect: packets are always saved immediately.", panel=TCPDUMP)
-    ] = False
-    snap_length: Annotated[
-        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=TCPDUMP)
-    ] = 0
+    line_buffered: LineBuffered = False
+    packet_buffered: Annotated[bool, Option("-U", has_effect=False)] = False
+    snap_length: SnapLength = 0
     expression: Expression | None = field(default=None, metadata={"set_by_command": True})
 
     def __post_init__(self) -> None:
-        if 0 < self.snap_length < _WHOLE_PACKET:
-            raise WrongUsage(f"-s {self.snap_length} would truncate messages: leave it out, or use -s 0")
         size_without_file = self.file_size and not self.write
         count_without_size = self.file_count and not self.file_size
         if size_without_file or count_without_size:
@@ -147,7 +146,6 @@ class LiveOptions:
             return self.with_filter(words, needs_all_traffic=True), []
         if bool(words) == bool(self.interface):
             raise WrongUsage("specify either capture files or an interface with -i")
-        warn_of_filter_among(words, "a filter needs -i, so use --port to choose the ports in a capture file")
         if words and self.write:
             raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
         return self, words

@@ -31,6 +31,7 @@ OUTPUT, FILTERS, TCPDUMP = "Output", "Filters", "As in tcpdump"
 _MIB = 1024 * 1024
 _MAX_JOBS = 1024
 _MAX_SKIPPED = 65507  # the size of the largest datagram
+_WHOLE_PACKET = 1500  # Ethernet's MTU
 
 _TYPES = [kind.name for kind in MessageType]
 _STATUSES = [status.name for status in DeletionStatus]
@@ -101,6 +102,13 @@ def check_fields(value: str) -> str:
     return ",".join(columns(value))
 
 
+def _check_snap_length(length: int) -> int:
+    """Return the value of ``-s`` unchanged. A small one is refused, since it may be meant to keep payloads private."""
+    if 0 < length < _WHOLE_PACKET:
+        raise ValueError(f"-s {length} would truncate messages: leave it out, or use -s 0")
+    return length
+
+
 def check_output(path: str) -> str:
     """Return the ``-w`` path unchanged. Raises ValueError if it's the terminal, or if standard error goes there too."""
     if sys.stdout.isatty() and is_standard_output(path):
@@ -153,7 +161,9 @@ Write = Annotated[str, Option("-w, --write FILE", _WRITE_HELP, callback=check_ou
 Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MAX_OPTION_VALUE)]
 Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this many seconds.", min=0, max=MAX_OPTION_VALUE)]
 Json = Annotated[bool, Option("--json", "Print one JSON object per line.", panel=OUTPUT)]
-Numeric = Annotated[bool, Option("-n", "No effect: addresses are always printed as numbers.", panel=TCPDUMP)]
+Numeric = Annotated[bool, Option("-n", has_effect=False)]
+LineBuffered = Annotated[bool, Option("-l", has_effect=False)]
+SnapLength = Annotated[int, Option("-s 0", min=0, callback=_check_snap_length, has_effect=False)]
 AsGiven = Annotated[bool, Option("--as-given", "Read the files one after the other instead of merging them by time.")]
 Jobs = Annotated[
     int, Option("--jobs N", "Use N processes, or auto for one per CPU.", parser=job_count, show_default=False)
@@ -194,8 +204,8 @@ ClusterId = Annotated[
     Sequence[str], filter_option("--cluster-id, --cluster ID", "Filter by cluster ID", wildcards=False)
 ]
 Key = Annotated[Sequence[str], filter_option("--key KEY", "Filter by key")]
-Sender = Annotated[Sequence[str], filter_option("--from WHO", "Filter by sender: an IP address, IP:PORT or node ID")]
-Receiver = Annotated[Sequence[str], filter_option("--to WHO", "Filter by receiver: an IP address, IP:PORT or node ID")]
+Sender = Annotated[Sequence[str], filter_option("--from WHO", "Filter by sender: IP, IP:PORT, CIDR or node ID")]
+Receiver = Annotated[Sequence[str], filter_option("--to WHO", "Filter by receiver: IP, IP:PORT, CIDR or node ID")]
 Ports = Annotated[
     list[int],
     Option(
@@ -407,6 +417,11 @@ class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
     ascii: Annotated[bool, Option("-A", "Also print each message in ASCII.")] = False
     link_layer: Annotated[bool, Option("-e", "Also print MAC addresses and VLANs.")] = False
     time_style: Annotated[int, Option("-t", _TIME_HELP, is_counted=True)] = 0
+    absolute_sequence_numbers: Annotated[bool, Option("-S", has_effect=False)] = False
+    short_host_names: Annotated[bool, Option("-N", has_effect=False)] = False
+    quick: Annotated[bool, Option("-q", has_effect=False)] = False
+    buffer_size: Annotated[int, Option("-B N", min=0, has_effect=False)] = 0
+    also_print: Annotated[bool, Option("--print", has_effect=False)] = False
 
     @property
     def tcpdump_flags(self) -> list[str]:
@@ -444,4 +459,6 @@ class ReadOptions(FileOptions, MessageOptions, Period):
         Option("-r FILE", "Read this capture, and treat the arguments as a filter.", panel=TCPDUMP, role="captures"),
     ] = ()
     numeric: Numeric = False
+    line_buffered: LineBuffered = False
+    snap_length: SnapLength = 0
     expression: Expression | None = field(default=None, metadata={"set_by_command": True})

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The output formats for messages: one line each (optionally with details below), JSON, or columns.
 
-``printer_for`` picks the format. A printer runs once per message, so the common paths cache what they can.
+message_output.py picks the format. A printer runs once per message, so the common paths cache what they can.
 """
 
 from __future__ import annotations
@@ -53,21 +53,6 @@ class Printer:
 
     def show(self, captured: CapturedMessage) -> None:
         """Print a message in the format of the subclass."""
-
-
-def printer_for(options: MessageOptions) -> Printer:
-    """Return the printer that the options ask for."""
-    if options.json:
-        return JsonPrinter()
-    if options.fields:
-        return ColumnPrinter(options)
-    if options.tcpdump_flags:
-        from scapy_chitchat.cli.printing.tcpdump_format import TcpdumpPrinter
-
-        return TcpdumpPrinter(options)
-    if options.prints_messages:
-        return LinePrinter(options, may_hide=not options.verbose)
-    return Printer()
 
 
 class JsonPrinter(Printer):
@@ -206,16 +191,7 @@ class LinePrinter(Printer):
 
     def line(self, captured: CapturedMessage) -> str:
         """Return the line for a message: its frame number, time, addresses, type and contents."""
-        # Unpacking the whole tuple at once is faster than reading nine attributes.
-        datagram = captured.datagram
-        number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
-
-        # ``cut`` is the number of bytes missing from the capture. It affects the description, so it is in the key.
-        description = self._descriptions.get((data, cut))
-        if description is None:
-            if len(self._descriptions) >= MAX_RECENT:
-                self._descriptions.clear()
-            description = self._descriptions[data, cut] = self._describe(captured)
+        number, time, decimals = captured.datagram[:3]
 
         # The time is an integer whose last ``decimals`` digits are the fraction of a second. Splitting the digits keeps
         # them exact, and lets consecutive messages share the cached date.
@@ -233,7 +209,19 @@ class LinePrinter(Printer):
             when = f"{date}.{digits[-decimals:]}Z"
 
         frame = "" if "frame" in self.hidden else f"{number!s:>6}  "
-        return f"{frame}{when}  {_endpoints(source, source_port, destination, destination_port)}  {description}"
+        return f"{frame}{when}  {self._addresses_and_contents(captured)}"
+
+    def _addresses_and_contents(self, captured: CapturedMessage) -> str:
+        # Unpacking the whole tuple at once is faster than reading six attributes.
+        _, _, _, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = captured.datagram
+
+        # ``cut`` is the number of bytes missing from the capture. It affects the description, so it is in the key.
+        description = self._descriptions.get((data, cut))
+        if description is None:
+            if len(self._descriptions) >= MAX_RECENT:
+                self._descriptions.clear()
+            description = self._descriptions[data, cut] = self._describe(captured)
+        return f"{_endpoints(source, source_port, destination, destination_port)}  {description}"
 
     def _describe(self, captured: CapturedMessage) -> str:
         """Return a message's type, version, size and contents, followed by finding codes such as ``[bad-utf8]``."""

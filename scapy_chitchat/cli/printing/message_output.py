@@ -16,10 +16,25 @@ from scapy_chitchat.capture import (
 )
 from scapy_chitchat.cli.common import complain, console
 from scapy_chitchat.cli.options.shared import MessageOptions
-from scapy_chitchat.cli.printing.message_formats import Printer, printer_for
+from scapy_chitchat.cli.printing.message_formats import ColumnPrinter, JsonPrinter, LinePrinter, Printer
 from scapy_chitchat.cli.printing.no_match_hint import NoMatchHint, SeenValues
 from scapy_chitchat.cli.printing.summary import Summary, print_stats
 from scapy_chitchat.cli.printing.terminal_width import PIPE
+
+
+def printer_for(options: MessageOptions) -> Printer:
+    """Return the printer that the options ask for."""
+    if options.json:
+        return JsonPrinter()
+    if options.fields:
+        return ColumnPrinter(options)
+    if options.tcpdump_flags:
+        from scapy_chitchat.cli.printing.tcpdump_format import TcpdumpPrinter  # most commands start without it
+
+        return TcpdumpPrinter(options)
+    if options.prints_messages:
+        return LinePrinter(options, may_hide=not options.verbose)
+    return Printer()
 
 
 @dataclass

@@ -9,8 +9,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from scapy_chitchat.capture import CaptureError, CaptureSet, Counters
-from scapy_chitchat.capture.files.skipped import skipped_notes
+from scapy_chitchat.capture.files.skipped import skipped_notes, trailing_bytes_note
 from scapy_chitchat.cli.common import CommandFailed, complain, convert_errors, counted, progress_bar
+from scapy_chitchat.cli.options.expression import warn_of_filter_among
 
 
 def _complain_in_order(text: str) -> None:
@@ -22,15 +23,28 @@ class Sources(CaptureSet):
     """The captures of a command. After an error in one of them, the others are still read."""
 
     def __init__(
-        self, files: Sequence[str], counters: Counters | None = None, *, as_given: bool, silent: bool = True
+        self,
+        files: Sequence[str],
+        counters: Counters | None = None,
+        *,
+        as_given: bool,
+        silent: bool = True,
+        filter_advice: str = "this command can't filter files, except with options such as --port",
     ) -> None:
         """Raise CommandFailed if no capture can be opened. See ``progress_bar`` for ``silent``."""
         self.silent = silent
+        warn_of_filter_among(files, filter_advice)
         with convert_errors(CaptureError, to=CommandFailed):
             super().__init__(files, counters, as_given=as_given, report=_complain_in_order)
             complain(*skipped_notes(self.skipped))
             self.check()
             self.before_waiting = lambda: sys.stdout.flush()
+
+    def finish(self) -> None:
+        """Report what was left unread. Call this once reading has ended, and before looking at ``failed``."""
+        self.check_unreached()
+        while self.with_trailing_bytes:
+            _complain_in_order(trailing_bytes_note(self.with_trailing_bytes.pop(0)))
 
     @contextmanager
     def progress(self) -> Iterator[None]:

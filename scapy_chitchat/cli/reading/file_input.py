@@ -46,7 +46,8 @@ class FileInput(MessageSource):
             yield from self._ctrl_c.map(take, messages)
 
     def exit_code(self) -> int:
-        """Return the exit code for what has been read so far."""
+        """Return the exit code, assuming that nothing more will be read."""
+        self.captures.finish()
         return exit_code(interrupted=self.interrupted, failed=self.captures.failed)
 
     @contextmanager
@@ -66,6 +67,7 @@ class FileInput(MessageSource):
                 complain(notice)
         except CaptureError as error:
             raise CommandFailed(str(error)) from None
+        self.captures.finish()
 
 
 def finish(source: FileInput, reader: EngineReader, message: str = "", node_ids: Sequence[str] = ()) -> int:

@@ -69,6 +69,8 @@ class CapturePlace:
     """The number of messages so far."""
     troubles: list[str] = field(default_factory=list)
     """One line for each read error so far."""
+    with_trailing_bytes: tuple[str, ...] = ()
+    """The captures that had other bytes after their compressed data."""
     is_end: bool = False
     """True at the end of all captures."""
 
@@ -139,6 +141,8 @@ class CapturePart:
                     if count > already_read:
                         place.read[index] = count
                         yield frame
+                if frames.has_trailing_bytes:
+                    place.with_trailing_bytes += (frames.name,)
         except CaptureError as error:
             place.troubles.append(str(error))
         place.read.pop(index, None)

@@ -5,6 +5,7 @@ import signal
 
 import pytest
 from scapy.layers.inet import IP, UDP, fragment
+from scapy.layers.l2 import Dot1Q
 from scapy.layers.vxlan import VXLAN
 
 from scapy_chitchat import read_messages
@@ -58,6 +59,16 @@ def test_filter_keeps_exactly_the_matching_fragments_in_a_tunnel(size, order):
     assert selected("port 7280", wanted, tunnels=False) == []
 
 
+def test_filter_tells_apart_fragments_on_two_vlans_that_have_the_same_addresses_and_id():
+    def on_vlan(vlan, port):
+        packet = ETHER_TO_HOST / Dot1Q(vlan=vlan) / IPV4_TO_HOST / UDP(sport=port, dport=port) / LARGE_SYN
+        return [bytes(frame) for frame in fragment(packet, 1400)]
+
+    wanted, other = on_vlan(7, port=7280), on_vlan(8, port=5353)
+    interleaved = [frame for pair in zip(wanted, other, strict=True) for frame in pair]
+    assert selected("port 7280", interleaved) == wanted
+
+
 def test_filter_keeps_a_message_that_has_lost_a_fragment():
     incomplete = [bytes(frame) for frame in fragments_from("10.1.0.1")[:-1]]
     assert selected("port 7280", incomplete) == incomplete
@@ -100,6 +111,20 @@ def test_sniff_without_an_interface_listens_on_any_and_says_so(lab):
     assert f"{FAR_E1_MAC}  10.9.1.2:7390 > " in result.stdout
     assert "using -i any" in result.stderr
     assert result.stderr.count("only UDP is captured") == 1
+
+
+def test_datagrams_that_match_but_are_not_messages_are_counted(lab):
+    with lab.on_host():
+        result = run_sniff("-i", "e1", "udp port 7390", traffic=lambda: lab.send(b"signed" + SYN, b"junk", port=7390))
+    assert "among 2 UDP datagrams that matched; if you expected gossip, specify its port with --port" in result.stderr
+
+
+def test_sniff_gives_the_hosts_in_its_filter_to_the_kernel(lab, monkeypatch):
+    examined = []
+    monkeypatch.setattr(ExpressionFilter, "_classify", lambda _, frame: examined.append(frame) or [])
+    with lab.on_host():
+        assert run_sniff("-i", "e1", "host 10.9.9.9", traffic=lambda: lab.send(b"unrelated")).returncode == 0
+    assert examined == []
 
 
 def test_filter_on_a_tunnels_port_gets_a_hint(lab):

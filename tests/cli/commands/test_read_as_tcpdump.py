@@ -10,8 +10,9 @@ from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.l2 import Dot1Q, Ether
 
 from scapy_chitchat import read_messages
-from tests.support.capture_files import ETHERNET, timed_pcap_bytes
+from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes, timed_pcap_bytes
 from tests.support.commands import output_of, run
+from tests.support.encapsulations import ETHERNET_FRAME, link_type_frames
 from tests.support.packets import LARGE_SYN, SYN, syn_bytes
 from tests.support.programs import needs_programs
 
@@ -89,7 +90,78 @@ def test_flag_that_cannot_apply_is_refused(flag, other):
     assert f"{flag} has no effect with {other.partition('=')[0]}" in result.stderr
 
 
-def test_filter_without_r_gets_a_hint_and_the_capture_is_still_read(path):
-    result = run("read", path, "udp port 7280")
+@pytest.mark.parametrize("words", [["host", "10.0.0.2"], ["host 10.0.0.2"], ["(", "not", "src 10.0.0.1", ")"]])
+def test_filter_after_the_files_is_applied(path, words):
+    assert run("read", path, path, *words) == (0, output_of("read", "-r", path, "-r", path, "host 10.0.0.2"), "")
+
+
+@pytest.mark.parametrize("second", ["udp", "vlan[12]/**/*.pcap"])
+def test_files_that_are_named_like_a_filter_are_read(path, monkeypatch, second):
+    monkeypatch.chdir(path.parent)
+    (path.parent / "vlan1/a/b").mkdir(parents=True)
+    for name in "udp", "port", "7280", "vlan1/a/b/c.pcap":
+        shutil.copy(path, name)
+    assert run("read", path, second, "port", "7280") == (0, output_of("read", *[path] * 4), "")
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        ("ip.addr == 10.0.0.2", "write 'host 10.0.0.2' instead"),
+        ("udp && ipv6.src==fd00::/16", "write 'src net fd00::/16' instead"),
+        ("udp.dstport eq 7280", "write 'udp dst port 7280' instead"),
+        ('chitchat.key_value_op.key == "readiness"', "is a Wireshark display filter"),
+        ("'udp port 7280'", "quotation mark"),
+        ("\u201cudp port 7280\u201d", "quotation mark"),
+        ("udp and host [::1]", "write 'host ::1'"),
+    ],
+)
+def test_filter_that_was_pasted_from_elsewhere_gets_advice_about_the_cause(path, text, advice):
+    result = run("read", "-r", path, text)
+    assert result.returncode == 2
+    assert advice in result.stderr
+
+
+@pytest.mark.parametrize("flags", ["-nnS", "-Nq", "-B 4096", "--print", "-l", "-s0", "-s 1500"])
+def test_flags_without_an_effect_are_accepted(path, flags):
+    assert run("read", *flags.split(), path) == run("read", path)
+
+
+def test_snap_length_that_may_be_meant_to_hide_payloads_is_refused(path):
+    assert run("read", "-s", 1499, path).returncode == 2
+
+
+@needs_programs("tcpdump")
+@pytest.mark.parametrize("payload", [SYN, b"not gossip"])
+@pytest.mark.parametrize("linktype", [ETHERNET, RAW_IP])
+def test_empty_selection_can_be_read_by_tcpdump_and_has_the_link_type_of_the_input(tmp_path, linktype, payload):
+    packet = IP(src="10.0.0.1", dst="10.0.0.9") / UDP(sport=7280, dport=7280) / payload
+    frame = bytes(12) + b"\x08\0" + bytes(packet) if linktype == ETHERNET else bytes(packet)
+    saved = tmp_path / "out.pcapng"
+    assert run("read", "-w", saved, "-", "host 10.0.0.77", stdin=pcap_bytes([frame], linktype)).returncode == 0
+    result = subprocess.run(["tcpdump", "-nr", "-"], input=saved.read_bytes(), capture_output=True, check=True)
+    assert (b"link-type EN10MB" if linktype == ETHERNET else b"link-type RAW") in result.stderr
+
+
+@pytest.mark.parametrize("sample", link_type_frames(), ids=lambda sample: sample.name)
+def test_e_shows_the_mac_addresses_whenever_the_frame_wraps_ethernet(sample):
+    line = run("read", "-e", "-", stdin=pcap_bytes([sample.frame], sample.linktype)).stdout
+    addresses = f"{ETHERNET_FRAME[6:12].hex(':')} > {ETHERNET_FRAME[:6].hex(':')}"
+    has_ethernet = ETHERNET_FRAME[:12] in sample.frame and sample.name != "FDDI"  # which has the same addresses
+    assert (addresses in line) == has_ethernet
+
+
+@pytest.mark.parametrize(("option", "network", "count"), [("--from", "10.0.0.2/31", 2), ("--to", "10.0.0.0/24", 4)])
+def test_from_and_to_accept_a_network(path, option, network, count):
+    assert len(output_of("read", option, network, path).splitlines()) == count
+
+
+def test_address_with_host_bits_is_not_taken_for_a_network(path):
+    assert run("read", "--from", "10.0.0.2/24", path).stdout == ""
+
+
+@pytest.mark.parametrize("words", ["udp", "udp port 72800", "vlan 7"])
+def test_words_that_are_not_clearly_a_filter_get_a_hint_and_the_capture_is_still_read(path, words):
+    result = run("read", path, words)
     assert (result.returncode, result.stdout) == (1, output_of("read", path))
     assert "put -r before the capture" in result.stderr

@@ -203,6 +203,7 @@ class CaseOptions:
             sources = Sources(self.captures, as_given=self.as_given)
         datagrams = ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)
         captured = tuple(datagram.data for datagram in datagrams)
+        sources.finish()
         complain(*notes(sources.counters))
         if self.captures and not captured:
             raise WrongUsage(f"--capture: no chitchat messages in {', '.join(self.captures)}")
