@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from scapy_chitchat.capture.address_owners import Owner
@@ -21,13 +21,14 @@ class End:
         self.patterns = as_patterns(patterns)
         self.is_by_name = names_a_node(self.patterns)
         """Whether the user gave a node_id, rather than only addresses."""
-        self._spellings = (*self.patterns, *map(as_in_packets, self.patterns))
+        spellings = (*self.patterns, *map(as_in_packets, self.patterns))
+        self._matches_text = lru_cache(maxsize=4096)(partial(matches, spellings))
         self._networks = [network for network in map(_network, self.patterns) if network]
         self.means = lru_cache(maxsize=4096)(self._means)
         """Returns True if a node_id or an address matches the pattern. The results are cached."""
 
     def _means(self, name: str | None) -> bool:
-        if matches(self._spellings, name):
+        if self._matches_text(name):
             return True
         with suppress(ValueError):  # it's not an IP address
             return any(ip_address(name or "") in network for network in self._networks)
@@ -40,7 +41,8 @@ class End:
         """
         if isinstance(owner, frozenset):
             return any(self.is_at(ip, port, candidate) for candidate in owner)
-        return not self.patterns or self.means(owner) or self.means(ip) or self.means(join_address(ip, port))
+        # A node_id can look like an address without being the node's own, so it isn't compared with the networks.
+        return not self.patterns or self._matches_text(owner) or self.means(ip) or self.means(join_address(ip, port))
 
 
 def names_a_node(patterns: Patterns) -> bool:

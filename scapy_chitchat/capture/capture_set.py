@@ -74,7 +74,7 @@ class CaptureSet:
         self.with_trailing_bytes: list[str] = []
         """The names of the captures that had other bytes after their compressed data."""
         self.linktype: int | None = None
-        """The link type of the first capture that was read."""
+        """The link type of the capture whose reading ended first."""
 
     @property
     def has_pipes(self) -> bool:

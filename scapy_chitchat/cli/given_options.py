@@ -7,7 +7,7 @@ These are warnings rather than errors, because scripts may rely on such a comman
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from scapy_chitchat.cli.common import WrongUsage, complain
@@ -26,20 +26,19 @@ _WITH = (
     ("watch", "--speed", "-i", ""),
     ("state timeline follow", "--utc --local", "--json", ""),
     ("probe", "--limit", "--json", ""),
-    ("timeline", "--from", "--since", ""),
-    ("timeline", "--to", "--until", ""),
-    ("replay", "--version", "--protocol", ""),
+    ("timeline", "--utc --local", "--summary", ""),
     ("replay", "-v", "-w", ""),
     ("replay", "-v", "--json", ""),
 )
 
 
-def check_given(command: str, options: Sequence[Any]) -> None:
+def check_given(command: str, options: Sequence[Any], values: Mapping[str, Any]) -> None:
     """Check typer's ``options``, which has an entry for each time that one was typed. Raises WrongUsage."""
-    names = {name for option in options for name in option.opts}
-    if command == "replay" and {"-i", "-w"} <= names and "--as-captured" not in names:
-        # Even if its value is empty, as with an unset shell variable, -w shows that nothing was meant to be sent.
-        raise WrongUsage("choose one of -i and -w")
+    # The commands treat an empty value, as from an unset shell variable, as if the option had been left out.
+    empty = {name for option in options if values[option.name] in ("", [""]) for name in option.opts}
+    names = {name for option in options for name in option.opts} - empty
+    if command == "replay" and "-w" in empty and "-i" in names and not names & {"--as-captured", "--help", "-h"}:
+        raise WrongUsage("choose one of -i and -w")  # -w shows that nothing was meant to be sent
 
     for option, count in Counter(options).items():
         if count > 1 and not (option.multiple or option.is_flag or option.count):

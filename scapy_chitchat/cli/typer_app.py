@@ -27,7 +27,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from scapy_chitchat import __version__
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
-from scapy_chitchat.cli.common import WrongUsage, convert_errors
+from scapy_chitchat.cli.common import WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
 from scapy_chitchat.cli.given_options import check_given
 from scapy_chitchat.cli.typer_speedup import skip_conversion
@@ -126,7 +126,8 @@ class _SingleCommand(_TidyHelp, TyperCommand):
             values, rest, given = parse(args)
             if not ctx.resilient_parsing:  # which is set for shell completion
                 with convert_errors(WrongUsage, to=partial(typer.BadParameter, ctx=ctx)):
-                    check_given(ctx.info_name, [option for option in given if option.param_type_name == "option"])
+                    options = [option for option in given if option.param_type_name == "option"]
+                    check_given(ctx.info_name, options, values)
             return values, rest, given
 
         parser.parse_args = parse_and_check
@@ -254,6 +255,9 @@ def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
         for parameter, former in former_options.items():
             if values[parameter] == parameter.default:  # if both names are used, the current one wins
                 values[parameter] = given[former.name]
+            elif given[former.name] != parameter.default:
+                option = cast(Option, parameter.declared)
+                complain(f"{option.former} has no effect with {option.names[0]}")
         with convert_errors(WrongUsage, to=typer.BadParameter):
             code = run(**arguments_of(groups, values))
         raise typer.Exit(code or 0)

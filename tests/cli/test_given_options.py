@@ -22,6 +22,8 @@ from tests.support.options import ALL_OPTIONS
         ),
         ("diagnose -Z root", "diagnose", "--user has no effect without -i"),
         ("timeline --json --utc", "timeline --json", "--utc has no effect with --json"),
+        ("timeline --summary --utc", "timeline --summary", "--utc has no effect with --summary"),
+        ("timeline --from +0.2 --since +0.1", "timeline --since +0.1", "--from has no effect with --since"),
     ],
 )
 def test_ignored_option_only_adds_a_warning(short_capture, words, equivalent, warning):
@@ -34,6 +36,15 @@ def test_ignored_option_only_adds_a_warning(short_capture, words, equivalent, wa
 @pytest.mark.parametrize("words", ["-vv --limit 3", "-tt -nn", "--type Syn --type Ack", "--port 7280 --port 7282"])
 def test_options_that_take_effect_get_no_warning(short_capture, words):
     assert run("read", "-c", 1, *words.split(), short_capture).stderr == ""
+
+
+def test_former_name_of_an_option_gets_a_warning_if_the_current_one_is_given_too():
+    assert "-n has no effect with -c" in run("fuzz", "generate", "--json", "-c", 2, "-n", 3).stderr
+
+
+def test_empty_interface_counts_as_not_given(short_capture, tmp_path):
+    assert run("replay", "-i", "", "-w", tmp_path / "out.pcapng", short_capture).returncode == 0
+    assert "no effect" not in run("diagnose", "-i", "", "--as-given", short_capture).stderr
 
 
 @pytest.mark.parametrize("rule", [*_WITH, *_WITHOUT], ids=lambda rule: " ".join(rule[:3]))

@@ -92,4 +92,9 @@ def _without_digits(file: str) -> tuple[str, str]:
 
 def _follows(file: str, others: Sequence[str]) -> bool:
     """Return whether a capture begins after the newest of some others has ended."""
-    return bool(others) and 0 < last_time(max(others, key=first_time)) <= first_time(file)
+    if not others:
+        return False
+    newest, start = max(others, key=first_time), first_time(file)
+    if 0 < first_time(newest) < start == float("inf"):
+        return True  # a file without frames follows any other, so there is no need to read that one to its end
+    return 0 < last_time(newest) <= start

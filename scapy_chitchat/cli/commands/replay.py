@@ -80,7 +80,7 @@ class DestinationOptions:
     as_captured: Annotated[
         bool, Option("--as-captured", "Inject whole packets, with their captured addresses, into the -i interface.")
     ] = False
-    interface: Annotated[str, Option("-i, --interface, --intf1 IFACE", "Implies --as-captured.")] = ""
+    interface: Annotated[str, Option("-i, --interface, --intf1 IFACE", "Inject into this interface.")] = ""
     allow_remote: AllowRemote = False
     verify: Annotated[bool, Option("--verify", "Afterwards, check that the node has stored what was sent.")] = False
 
@@ -90,7 +90,7 @@ class DestinationOptions:
         if self.interface and not (self.as_captured or self.targets or self.write):
             return  # tcpreplay's basic form. An empty --to doesn't count, since it's probably an unset shell variable.
         if not (self.to or self.write or self.as_captured):
-            raise WrongUsage("specify a target: --to HOST:PORT, -w FILE, or --as-captured -i IFACE")
+            raise WrongUsage("specify a target: --to HOST:PORT, -w FILE or -i IFACE")
         if self.as_captured and (self.to or self.write):
             raise WrongUsage("--as-captured cannot be used with --to or -w")
         if self.as_captured != bool(self.interface):

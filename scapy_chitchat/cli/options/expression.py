@@ -47,7 +47,7 @@ def _common_mistake(text: str) -> str:
         return (
             "that is a Wireshark display filter: use tcpdump's syntax, as in 'host 10.0.0.1', or options such as --key"
         )
-    if quote := re.search(_QUOTE, text):
+    if (quote := re.search(_QUOTE, text)) and starts_like_filter(re.sub(_QUOTE, "", text)):
         return f"the filter contains the quotation mark {quote[0]}, which your shell didn't remove: leave it out"
     return ""
 
@@ -56,7 +56,9 @@ def split_off_filter(words: Sequence[str]) -> tuple[list[str], Expression | None
     """Separate the files on a command line from a filter that follows them. If in doubt, every word is a file."""
     start = _filter_start(words)
     text = " ".join(" ".join(words[start:]).split())
-    if start and " " in text:  # a single word, such as udp, could well be a mistyped name
+    is_one_word = " " not in text  # such as udp, which could well be a mistyped name
+    # If there is a folder called src, "src host A" mustn't become that folder and the filter "host A".
+    if start and not is_one_word and not starts_like_filter(words[start - 1]):
         with suppress(ValueError):
             return list(words[:start]), Expression(text)
     return list(words), None

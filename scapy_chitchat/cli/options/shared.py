@@ -105,7 +105,7 @@ def check_fields(value: str) -> str:
 def _check_snap_length(length: int) -> int:
     """Return the value of ``-s`` unchanged. A small one is refused, since it may be meant to keep payloads private."""
     if 0 < length < _WHOLE_PACKET:
-        raise ValueError(f"-s {length} would truncate messages: leave it out, or use -s 0")
+        raise ValueError(f"{length} bytes would truncate messages: leave it out, or use -s 0")
     return length
 
 

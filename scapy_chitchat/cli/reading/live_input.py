@@ -48,11 +48,12 @@ def nothing_seen(source: LiveSource) -> str:
     if not source.settings.promiscuous and ANY not in source.names:
         mode_advice = "; on a bridge or a mirror port, leave out -p"
     datagrams = counted(source.counters.datagrams, "UDP datagram")
-    if source.settings.expression and source.counters.datagrams:
-        return f"{line} among {datagrams} that matched; if you expected gossip, specify its port with --port instead"
     if source.settings.expression:
         option = "" if source.settings.tunnels else "add --tunnels and "
-        return f"{line} match; for a tunnel, {option}filter on the addresses inside it{mode_advice}"
+        advice = f"for a tunnel, {option}filter on the addresses inside it{mode_advice}"
+        if not source.counters.datagrams:
+            return f"{line} match; {advice}"
+        return f"{line} among {datagrams} that matched; if you expected gossip, specify its port with --port; {advice}"
     ports = ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
         return f"{line} among {datagrams}{mode_advice}"

@@ -119,12 +119,19 @@ def test_datagrams_that_match_but_are_not_messages_are_counted(lab):
     assert "among 2 UDP datagrams that matched; if you expected gossip, specify its port with --port" in result.stderr
 
 
+def test_unrelated_datagram_that_matches_does_not_hide_the_other_advice(lab):
+    with lab.on_host():
+        result = run_sniff("-p", "-i", "e1", "udp", traffic=lambda: lab.send(b"junk", port=7390))
+    assert "--tunnels" in result.stderr
+    assert "leave out -p" in result.stderr
+
+
 def test_sniff_gives_the_hosts_in_its_filter_to_the_kernel(lab, monkeypatch):
     examined = []
     monkeypatch.setattr(ExpressionFilter, "_classify", lambda _, frame: examined.append(frame) or [])
     with lab.on_host():
         assert run_sniff("-i", "e1", "host 10.9.9.9", traffic=lambda: lab.send(b"unrelated")).returncode == 0
-    assert examined == []
+    assert not any(b"unrelated" in frame.data for frame in examined)  # IPv6's own multicast reports may get through
 
 
 def test_filter_on_a_tunnels_port_gets_a_hint(lab):

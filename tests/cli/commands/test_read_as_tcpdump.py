@@ -10,6 +10,7 @@ from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.l2 import Dot1Q, Ether
 
 from scapy_chitchat import read_messages
+from scapy_chitchat.capture.address_filter import End
 from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes, timed_pcap_bytes
 from tests.support.commands import output_of, run
 from tests.support.encapsulations import ETHERNET_FRAME, link_type_frames
@@ -104,6 +105,19 @@ def test_files_that_are_named_like_a_filter_are_read(path, monkeypatch, second):
     assert run("read", path, second, "port", "7280") == (0, output_of("read", *[path] * 4), "")
 
 
+def test_filter_is_not_applied_in_part_if_its_first_word_is_also_a_folder(path, monkeypatch):
+    monkeypatch.chdir(path.parent)
+    (path.parent / "src").mkdir()
+    shutil.copy(path, "src")
+    result = run("read", path, "src", "host", "10.0.0.2")
+    assert result.returncode == 1
+    assert "put -r before the capture" in result.stderr
+
+
+def test_second_capture_with_an_apostrophe_is_not_taken_for_a_quoted_filter(path):
+    assert "put -r before each" in run("read", "-r", path, "bob's.pcap").stderr
+
+
 @pytest.mark.parametrize(
     ("text", "advice"),
     [
@@ -154,6 +168,12 @@ def test_e_shows_the_mac_addresses_whenever_the_frame_wraps_ethernet(sample):
 @pytest.mark.parametrize(("option", "network", "count"), [("--from", "10.0.0.2/31", 2), ("--to", "10.0.0.0/24", 4)])
 def test_from_and_to_accept_a_network(path, option, network, count):
     assert len(output_of("read", option, network, path).splitlines()) == count
+
+
+def test_network_does_not_match_a_node_id_that_looks_like_an_address_in_it():
+    sender = End("10.0.0.0/8")
+    assert not sender.is_at("127.0.0.1", 7280, owner="10.1.1.1")
+    assert sender.is_at("127.0.0.1", 7280, owner="10.0.0.0/8")
 
 
 def test_address_with_host_bits_is_not_taken_for_a_network(path):

@@ -135,7 +135,8 @@ def test_unreached_file_that_is_not_a_capture_is_only_opened_in_a_merge(capture,
     assert run("read", "-c", 1, *order, capture, tmp_path / "notes.pcap").returncode == expected_code
 
 
-def test_unreached_newest_file_of_a_ring_may_be_empty(tmp_path):
+def test_unreached_newest_file_of_a_ring_may_be_empty_and_the_one_before_is_not_read_in_full(tmp_path, monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.capture.files.rotated.last_time", lambda file: pytest.fail(f"read {file}"))
     (tmp_path / "ring.pcap0").write_bytes(THREE_NODES_PCAP.read_bytes())
     (tmp_path / "ring.pcap1").touch()
     result = run("read", "-c", 1, tmp_path / "ring.pcap0", tmp_path / "ring.pcap1")
