@@ -10,9 +10,9 @@ import re
 import pytest
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import ROOT
+from tests.support.programs import needs_library
 from tools import reference
 from tools.reference import exit_codes, json_keys, json_samples, metrics, options
 from tools.surface.collect import current_surface
@@ -32,7 +32,13 @@ def first_column(markdown):
     return set(re.findall(r"(?m)^\| `([^`]+)`", markdown))
 
 
-@pytest.mark.parametrize("name", reference.PAGES)
+MARKS = {
+    "python-advanced.md": [needs_library("pyarrow"), needs_library("prometheus_client")],
+    "alerts.md": [needs_library("yaml")],
+}
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, [])) for name in reference.PAGES])
 def test_generated_page_is_up_to_date(name, monkeypatch):
     # A page must not depend on the terminal, the user or the location of the clone.
     monkeypatch.setenv("COLUMNS", "37")
@@ -126,7 +132,10 @@ def test_every_exit_code_is_documented():
     assert documented == {code for entry, code in current_surface().items() if entry.startswith("exit code ")}
 
 
+@needs_library("prometheus_client")
 def test_every_reason_label_of_the_metrics_is_documented():
+    from scapy_chitchat.metrics.families import families
+
     samples = [sample for family in families(Tally(), Counters(), dropped=0, now=0) for sample in family.samples]
     exported = {(sample.name, sample.labels["reason"]) for sample in samples if "reason" in sample.labels}
     assert exported == {(metric, reason) for metric, reasons in metrics.REASONS.items() for reason in reasons}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs the quick tests of the core packages, and says what they skipped. This is the last step of ``.ci/run core``.
+"""Runs the quick tests of the core, and says what they skipped. This is the last step of ``.ci/run core``.
 
     python -m tools.core_tests
 
@@ -21,7 +21,17 @@ from xml.etree import ElementTree
 
 from tests.support import ROOT
 
-PACKAGES = ("wire", "wireshark", "capture", "replay", "integration", "records", "util", "net")
+PROTOCOL_TESTS = (
+    *("tests/test_python_reference.py", "tests/test_reference.py", "tests/test_docs.py", "tests/surface"),
+    *("tests/test_findings_everywhere.py", "tests/test_scapy_internals.py", "tests/released/test_pickles.py"),
+    *("tests/recipe", "tests/tools/test_codec.py", "tests/tools/test_verdicts.py"),
+    *("tests/fuzz/strategies", "tests/cli/commands/test_replay.py"),
+)
+"""The tests outside the core that a protocol change can break, because they depend on which fields and types exist."""
+
+PROTOCOL = "protocol tests outside the core"
+
+PACKAGES = ("wire", "wireshark", "capture", PROTOCOL, "replay", "integration", "records", "util", "net")
 """The core packages, and the two that they build on. The slowest come first, so that no CPU is left idle at the end."""
 
 
@@ -33,6 +43,10 @@ class Result:
     passed: bool
     output: str
     skip_reasons: list[str]
+
+    @property
+    def title(self) -> str:
+        return PROTOCOL if self.package == PROTOCOL else f"tests/{self.package}"
 
 
 def run_package(package: str, *, collect_only: bool) -> Result:
@@ -46,7 +60,8 @@ def run_package(package: str, *, collect_only: bool) -> Result:
 
     with tempfile.TemporaryDirectory() as folder:
         report = Path(folder, "report.xml")
-        command = [sys.executable, "-m", "pytest", "-q", "-rfE", f"--junitxml={report}", f"tests/{package}"]
+        paths = PROTOCOL_TESTS if package == PROTOCOL else [f"tests/{package}"]
+        command = [sys.executable, "-m", "pytest", "-q", "-rfE", f"--junitxml={report}", *paths]
         if collect_only:
             command.append("--collect-only")
         process = subprocess.run(
@@ -79,7 +94,7 @@ def print_result(result: Result) -> None:
     if not result.passed:
         print(result.output)
     summary = result.output.rpartition("\n")[2]
-    print(f"tests/{result.package}: {summary}", flush=True)
+    print(f"{result.title}: {summary}", flush=True)
 
 
 def print_skips(results: list[Result]) -> None:
@@ -108,7 +123,7 @@ def main() -> int:
         pool.shutdown(cancel_futures=True)
 
     print_skips(results)
-    failed = [f"tests/{result.package}" for result in results if not result.passed]
+    failed = [result.title for result in results if not result.passed]
     if failed:
         print(f"\nTests failed in {', '.join(failed)}.")
     return 1 if failed else 0

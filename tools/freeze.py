@@ -13,12 +13,15 @@ import argparse
 import sys
 
 from tools.surface.collect import promised, surface
-from tools.surface.released import FILE, add, broken, load
+from tools.surface.released import FILE, add, broken, can_check, load
 
 
 def freeze() -> int:
     """Add the new entries to released.json and print them. Return the exit code."""
     released = load()
+    if not all(map(can_check, released)):
+        print("Some names need the optional libraries, so run pip install -e '.[dev]' first.", file=sys.stderr)
+        return 1
     current = surface(released)
     if problems := list(broken(released, current)):
         print(*problems, sep="\n", file=sys.stderr)

@@ -17,6 +17,7 @@ from collections import Counter
 from itertools import islice
 from typing import Any
 
+from msgspec import UNSET
 from scapy.packet import Packet
 
 from scapy_chitchat import Chitchat, DecodeError, Malformed, Message, decode, findings
@@ -85,7 +86,9 @@ def assert_same_item(record: Any, packet: Packet) -> None:
     record_only_fields = {"node_id", "generation_id"} - set(packet.fieldtype)
     for name in set(record.__struct_fields__) - record_only_fields:
         packet_value = displayed_value(packet, name) if name == "status" else getattr(packet, name)
-        assert getattr(record, name) == packet_value, name
+        # If the message's protocol version doesn't have a field, it's UNSET in the record and None in the packet.
+        record_value = None if getattr(record, name) is UNSET else getattr(record, name)
+        assert record_value == packet_value, name
 
 
 def run(count: int, seed: int, *, show_progress: bool = False) -> Counter[tuple[str, str]]:

@@ -33,11 +33,6 @@ def recipe_text(name):
     return (RECIPES / file_name).read_text("utf-8")
 
 
-def tutorial_adaptation():
-    """Return the changes that docs/extending.md makes after applying message-type.diff, written like a recipe."""
-    return (RECIPES / "leave_with_identity.txt").read_text("utf-8")
-
-
 def is_in_checkout(recipe):
     """Return whether a maintainer has already applied a recipe's text to this checkout."""
     return is_applied(read_files(ROOT, recipe), recipe)

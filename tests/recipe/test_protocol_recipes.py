@@ -19,13 +19,15 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.recipe import inside_copy
-from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied, tutorial_adaptation
+from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied
+from tests.recipe.tutorial import Command, tutorial_steps
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, output_of
 from tests.support.dissecting import digest_entry, field_values, info_column, matching_frames
 from tests.support.tsharks import both_dissectors
+from tools.core_tests import PROTOCOL_TESTS
 from tools.recipe import apply_recipe
 
 pytestmark = pytest.mark.long
@@ -220,11 +222,14 @@ def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
 
 ADDRESS_TESTS = "tests/replay/test_declared_addresses.py"
 
-REGENERATE_WITHOUT_PYARROW = """
-import sys
-sys.modules["pyarrow"] = None
-from tools.regenerate import main
-sys.exit(main())
+DISSECTOR_TESTS = [f"tests/wireshark/test_{name}.py" for name in ("dissector_matches_layers", "layer_changes")]
+
+# Like a contributor who has only installed the core extra.
+PYTHON_M_WITHOUT_OPTIONAL_LIBRARIES = """
+import runpy, sys
+sys.modules.update(dict.fromkeys(["pyarrow", "yaml", "prometheus_client"]))
+sys.argv = sys.argv[2:]
+runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
 """
 
 ADDRESS_IN_FORGET_OP = """\
@@ -243,14 +248,21 @@ ADDRESS_IN_FORGET_OP = """\
 """
 
 
-def test_message_type_adapted_to_carry_an_identity_is_guarded_and_documented_and_breaks_no_recipe(tmp_path):
+def test_following_the_tutorial_passes_the_linter_and_the_tests_that_it_can_affect(tmp_path):
+    pytest.importorskip("ruff")
     skip_if_applied("message-type")
-    project = PatchedProject(tmp_path, recipe="", also_copy=["examples"])
-    project.python("-m", "tools.recipe", "message-type")
-    apply_recipe(project.folder, tutorial_adaptation())
+    rest_of_project = [".ci", "CHANGELOG.md", "benchmarks", "dashboards", "examples", "lua", "pytest_scapy_chitchat.py"]
+    project = PatchedProject(tmp_path, recipe="", also_copy=rest_of_project)
+    for step in tutorial_steps():
+        if isinstance(step, Command):
+            project.python("-c", PYTHON_M_WITHOUT_OPTIONAL_LIBRARIES, *step.arguments)
+        else:
+            apply_recipe(project.folder, step.recipe)
 
-    project.python("-c", REGENERATE_WITHOUT_PYARROW, "codec", "scapy.md", "python.md", "python-advanced.md")
-    results = project.python("-m", "pytest", "-rp", ADDRESS_TESTS, "tests/recipe/test_recipe_files.py")
+    project.python("-m", "ruff", "check", "scapy_chitchat")
+    project.python("-m", "ruff", "format", "--check", "scapy_chitchat")
+    affected = [*PROTOCOL_TESTS, *DISSECTOR_TESTS, ADDRESS_TESTS, "tests/wire", "tests/records"]
+    results = project.python("-m", "pytest", "-rp", *affected)
 
     assert re.search(r"PASSED .*ChitchatLeave\.ip", results)
     for page in ("scapy.md", "python.md"):

@@ -4,11 +4,10 @@
 The other files in this folder check that the patched project then works, which takes several seconds per recipe.
 """
 
-import re
-
 import pytest
 
-from tests.recipe.patched_project import is_in_checkout, recipe_text, tutorial_adaptation
+from tests.recipe.patched_project import is_in_checkout, recipe_text
+from tests.recipe.tutorial import Command, Edit, tutorial_steps
 from tests.support import ROOT
 from tools.recipe import RECIPES, RecipeError, applied_names, apply_recipe, is_applied, patched, read_files
 
@@ -41,14 +40,16 @@ def test_every_other_recipe_still_applies_after_a_recipe(first_name):
         assert is_applied(files, second)
 
 
-def test_extending_page_quotes_every_line_that_its_tested_example_adds():
-    page = (ROOT / "docs" / "extending.md").read_text("utf-8")
-    quoted = set("".join(re.findall(r"(?ms)^```diff\n(.*?)^```$", page)).splitlines())
-    recipe = set(tutorial_adaptation().splitlines())
-    added = {line for line in recipe if line.startswith("+") and line != "+"}
+def test_edits_on_the_extending_page_apply_after_its_recipe():
+    first, *later = tutorial_steps()
+    assert first == Command(["-m", "tools.recipe", "message-type"])
+    recipe = recipe_text("message-type")
+    files = with_recipe(read_files(ROOT, recipe), recipe)
 
-    assert quoted - recipe == set()
-    assert added - quoted == set()
+    for edit in (step for step in later if isinstance(step, Edit)):
+        files = patched(files, edit.recipe)
+
+    assert "class ChitchatLeave(ChitchatMessage, AboutNode):" in files["scapy_chitchat/wire/layers.py"]
 
 
 INSERT_A_LINE = "--- a.py\n@@\n one\n+new\n"

@@ -14,12 +14,12 @@ from tools.freeze import freeze
 from tools.surface.collect import current_surface, promised
 from tools.surface.declared import NAMES
 from tools.surface.python_names import imported_by_pages, python_names
-from tools.surface.released import add, broken, load
+from tools.surface.released import add, broken, can_check, load
 
 
 @pytest.fixture(scope="module")
 def released():
-    return load()
+    return {entry: value for entry, value in load().items() if can_check(entry)}
 
 
 @pytest.fixture(scope="module")
@@ -32,8 +32,9 @@ def test_every_released_name_still_exists_unchanged(released, current):
 
 
 def test_every_name_in_all_or_imported_by_the_manual_is_declared():
-    declared_objects = [name.thing for name in NAMES]
+    declared_objects = [name.thing for name in NAMES if can_check(name.entry)]
     public_names = {f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__} | imported_by_pages()
+    public_names = {name for name in public_names if can_check(f"python {name}")}
     advice = "add these to tools/surface/declared.py, and run python -m tools.regenerate"
     assert {name for name in public_names if pkgutil.resolve_name(name) not in declared_objects} == set(), advice
     declared_entries = {name.entry for name in NAMES}

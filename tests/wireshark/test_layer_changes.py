@@ -15,6 +15,7 @@ from scapy_chitchat.wire.protocol import BlockType, DeltaOpTag, MessageType, Pro
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.model.layers import CannotDescribeError, Tables
+from scapy_chitchat.wireshark.model.shown import COMMON_FIELDS
 from scapy_chitchat.wireshark.translator.dissector import Ports
 from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import field_values, matching_frames
@@ -115,6 +116,27 @@ def test_new_fields_message_types_and_operations_are_dissected(tshark, extended_
 @both_dissectors
 def test_new_digest_field_works_in_a_display_filter(tshark, extended_capture, extended_dissector):
     assert matching_frames(tshark, extended_capture, "chitchat.node_digest.rack == 9", script=extended_dissector) == [2]
+
+
+def shown_fields():
+    return Tables(Chitchat, "chitchat", dissector.OWN_FIELDS).shown
+
+
+def test_fields_that_the_dissector_adds_keep_their_descriptions():
+    """If this fails, a message has a field with the same name as one of them, so rename the message's field."""
+    described = {field.name: (field.type, field.label, field.meaning) for field in shown_fields().values()}
+    for name, description in {**COMMON_FIELDS, **dissector.OWN_FIELDS}.items():
+        assert described[f"chitchat.{name}"] == description
+
+
+def test_new_messages_node_id_shares_the_released_field_and_keeps_its_description(extended_dissector):
+    assert shown_fields()["node_id"].meaning == dissector.OWN_FIELDS["node_id"][2]
+
+
+def test_new_field_cannot_change_the_type_of_a_released_one(monkeypatch):
+    monkeypatch.setattr(ChitchatSyn, "fields_desc", [*ChitchatSyn.fields_desc, LELongField("cluster", 0)])
+    with pytest.raises(CannotDescribeError, match="cluster: two different fields have this name"):
+        dissector.lua()
 
 
 # --- another protocol that is built from the same kinds of fields ---

@@ -18,13 +18,12 @@ from typer.main import get_command
 from scapy_chitchat.cli.options.fields import columns
 from scapy_chitchat.cli.typer_app import application
 from scapy_chitchat.cluster.base.events import Kind
-from scapy_chitchat.export.arrays import SCHEMAS
 from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.records.checks import CODES
 from tests.support import ROOT
 from tools.surface.commands import exit_codes, json_keys
 from tools.surface.python_names import declared_names, describe_default, python_names
-from tools.surface.released import load
+from tools.surface.released import can_check, load
 
 
 def surface(released: Collection[str] = ()) -> dict[str, str]:
@@ -37,7 +36,7 @@ def surface(released: Collection[str] = ()) -> dict[str, str]:
         json_keys(),
         _wireshark_entries((ROOT / "lua" / "chitchat.lua").read_text("utf-8")),
         _metric_entries(),
-        ((f"table {table}.{field.name}", str(field.type)) for table, schema in SCHEMAS.items() for field in schema),
+        _table_entries() if can_check("table ") else (),
         ((f"event {kind}", "") for kind in get_args(Kind)),
         ((f"finding {code}", definition.severity) for code, definition in CODES.items()),
     )
@@ -97,6 +96,13 @@ def _metric_entries() -> Iterator[tuple[str, str]]:
         yield f"metric {metric.name}", metric.kind
         for label in metric.labels:
             yield f"metric {metric.name}{{{label}}}", "label"
+
+
+def _table_entries() -> Iterator[tuple[str, str]]:
+    from scapy_chitchat.export.arrays import SCHEMAS  # needs pyarrow
+
+    for table, schema in SCHEMAS.items():
+        yield from ((f"table {table}.{field.name}", str(field.type)) for field in schema)
 
 
 def _is_column(name: str) -> bool:

@@ -22,6 +22,7 @@ from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records import classes
 from tests.support import ROOT
 from tools.surface.declared import NAMES
+from tools.surface.released import can_check
 from tools.surface.sources import member_definition
 
 RESULTS: dict[str, type] = {
@@ -50,6 +51,8 @@ def imported_by_pages() -> set[str]:
 def declared_names() -> Iterator[tuple[str, str]]:
     """Yield the entries for the API in declared.py, including return types. Only these are added to released.json."""
     for name in NAMES:
+        if not can_check(name.entry):
+            continue
         if name.result_of:
             yield name.entry, "class"
         else:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from importlib.util import find_spec
 
 from tests.support import ROOT
 
@@ -17,6 +18,17 @@ FILE = ROOT / "tests" / "surface" / "released.json"
 
 _DEFAULT = re.compile(r"default( ('.*'|[^,]+))?")
 """Matches the default in a parameter's description, such as "default 5" in "argument 1, default 5"."""
+
+_OPTIONAL_ENTRIES = {
+    "pyarrow": ("table ", "python scapy_chitchat.export"),
+    "prometheus_client": ("python scapy_chitchat.metrics.families",),
+}
+"""For each library that the ``core`` extra leaves out, how the entries that need it begin."""
+
+
+def can_check(entry: str) -> bool:
+    """Return False if an entry needs a library that isn't installed. ``.ci/run core`` still checks all the others."""
+    return all(find_spec(library) for library, starts in _OPTIONAL_ENTRIES.items() if entry.startswith(starts))
 
 
 def load() -> dict[str, str]:

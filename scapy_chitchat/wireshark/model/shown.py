@@ -66,7 +66,10 @@ class ShownFields:
 
         on_wire = {field.name for layer in structure.messages for field in bare_fields(layer)}
         for name, (field_type, field_label, meaning) in {**COMMON_FIELDS, **extra}.items():
-            if name not in on_wire:  # a field of the message takes precedence over an extra one with its name
+            if name in extra and name in on_wire and self.by_key[name].type == field_type:
+                # The two share a filter name, which users already know by this description.
+                self.by_key[name] = self.by_key[name]._replace(label=field_label, meaning=meaning)
+            elif name in extra or name not in on_wire:  # another protocol's own field takes precedence over ours
                 self._register(ShownField(field_type, f"{prefix}.{name}", field_label, meaning))
 
     def _register(self, shown: ShownField) -> str:
