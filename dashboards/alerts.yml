@@ -104,7 +104,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A digest in {{ or $labels.exported_cluster $labels.cluster }} has reached {{ $value }} bytes. If it grows beyond 65,403 bytes, nodes panic and stop gossiping until they are restarted. Each restart adds an entry, so only restart a few nodes at a time. Shorten the node_ids, or switch all nodes to protocol V1 if they can read it (chitchat 0.12 or later; docs/protocol.md lists the Quickwit versions)."
+          summary: "A digest in {{ or $labels.exported_cluster $labels.cluster }} has reached {{ $value }} bytes. If it grows beyond 65,403 bytes, nodes panic and stop gossiping until they are restarted. Each restart adds an entry, so only restart a few nodes at a time. Shorten the node_ids, or switch all nodes to protocol V1 if they can read it (chitchat 0.12 or later; docs/quickwit.md lists the Quickwit versions)."
       - alert: ChitchatBadAddress
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="bad-address"}) > 0
         labels:

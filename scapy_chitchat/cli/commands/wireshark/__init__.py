@@ -13,7 +13,7 @@ GROUP = Group(
         "build": "Build the C dissector for the installed version of Wireshark.",
         "generate": "Write the dissector as a Lua file.",
         "install": "Install the dissector for Wireshark and tshark.",
-        "uninstall": "Remove the dissector, the profile and the colouring rules.",
+        "uninstall": "Remove the dissector, the profile and the coloring rules.",
         "where": "Show where the dissector is installed, or would be.",
     },
     examples=(

@@ -29,10 +29,10 @@ def install(
     place: PluginFolder,
     force: Force = False,
     profile: Annotated[
-        bool, Option("--profile", "Also install a profile with columns, colours and filter buttons.")
+        bool, Option("--profile", "Also install a profile with columns, colors and filter buttons.")
     ] = False,
     colors: Annotated[
-        bool, Option("--colors", "Also write colouring rules that you can import into Wireshark.")
+        bool, Option("--colors", "Also write coloring rules that you can import into Wireshark.")
     ] = False,
     filters: Annotated[
         bool,

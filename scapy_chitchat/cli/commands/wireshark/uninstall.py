@@ -12,7 +12,7 @@ from scapy_chitchat.wireshark import profile as profiles
 
 
 def uninstall(place: PluginFolder, force: Force = False) -> None:
-    """Remove the dissector, the profile and the colouring rules. With ``force``, remove even modified files."""
+    """Remove the dissector, the profile and the coloring rules. With ``force``, remove even modified files."""
     found = setup.folders()
     folder = place.path(found)
     files = place.dissectors(found, force)
