@@ -35,7 +35,7 @@ _WITH = (
 def check_given(command: str, options: Sequence[Any], values: Mapping[str, Any]) -> None:
     """Check typer's ``options``, which has an entry for each time that one was typed. Raises WrongUsage."""
     # The commands treat an empty value, as from an unset shell variable, as if the option had been left out.
-    empty = {name for option in options if values[option.name] in ("", [""]) for name in option.opts}
+    empty = {name for option in options if _is_empty(values[option.name]) for name in option.opts}
     names = {name for option in options for name in option.opts} - empty
     if command == "replay" and "-w" in empty and "-i" in names and not names & {"--as-captured", "--help", "-h"}:
         raise WrongUsage("choose one of -i and -w")  # -w shows that nothing was meant to be sent
@@ -50,3 +50,7 @@ def check_given(command: str, options: Sequence[Any], values: Mapping[str, Any])
             if command in commands.split() and (other in names) == (word == "with"):
                 warnings |= {name: f"{word} {other}{advice}" for name in ignored.split() if name in names}
     complain(*(f"{name} has no effect {when}" for name, when in warnings.items()))
+
+
+def _is_empty(value: object) -> bool:
+    return not any(value) if isinstance(value, list) else value == ""

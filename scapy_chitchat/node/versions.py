@@ -103,6 +103,9 @@ class _MemberHistory:
 
         self._hidden_gc_version = 0
         """A ``last_gc_version`` that we send without writing it into the member. See ``_start_over``."""
+        self._equivalent_gc_versions: dict[int, int] = {}
+        """A removal's ``last_gc_version``, by the version of the key that we resent right after it. If the user raises
+        it to that version, nothing more is collected, and chitchat 0.9 would lose keys if we announced the change."""
         self._latest = 0
         """While we number the edits, the version before the next one."""
 
@@ -115,7 +118,9 @@ class _MemberHistory:
             member.max_version = max(member.max_version, self._min_max_version)
         if is_edited:
             self._take_edits(member, keys)
-        announced = Announced(member.chitchat_id, self._gc_version(member), member.max_version, self._sent_keys)
+        gc_version = self._gc_version(member)
+        gc_version = self._equivalent_gc_versions.get(gc_version, gc_version)
+        announced = Announced(member.chitchat_id, gc_version, member.max_version, self._sent_keys)
         self._member = member
         self._max_version = max(self._max_version, self._key_version, announced.max_version)
         self._last_gc_version = max(self._last_gc_version, announced.last_gc_version)
@@ -128,6 +133,8 @@ class _MemberHistory:
         names = {key.key for key in self._keys}
         if any(key.key not in names and not self._is_collected(key, member) for key in self._sent_keys):
             self._start_over(member)
+        if self._hidden_gc_version:
+            self._stop_hiding_gc_version(member)
 
         # A node can panic if two keys have the same version, which may be unavoidable once the versions have run out.
         sent = {self._sent_version(key): key for key in self._keys}
@@ -144,7 +151,9 @@ class _MemberHistory:
         key = copy(edited)
         is_new_choice = key.version > 0 and key.version not in self._used
         is_ours = getattr(edited, "_assigned", 0) == key.version  # a KeyValueOp record works as a key too
-        if is_new_choice and not is_ours and key.version in self._taken:
+        # With its own version, this key would count as collected in a copy or a new generation of the member.
+        is_covered = member is self._member and key.status == "DeleteAfterTtl" and key.version <= member.last_gc_version
+        if is_new_choice and not is_ours and not is_covered and key.version in self._taken:
             self._resend(key, member)
         elif not is_new_choice or self._is_outdated(key.version, member, is_ours=is_ours):
             edited._assigned = edited.version = key.version = self._next_version(key, member) or key.version
@@ -198,6 +207,14 @@ class _MemberHistory:
         # If the user did it, this may be a copy of a real member, whose next version we must not take.
         if keys and has_newer_removed_key and not is_done_by_user:
             self._resend(keys[-1], member)
+            if not expiring and keys[-1].status == "Set":
+                self._equivalent_gc_versions = {member.max_version: gc_version}
+
+    def _stop_hiding_gc_version(self, member: Member) -> None:
+        """Write the hidden version into the member, as soon as it no longer covers an expiring key's own version."""
+        if all(key.version > self._hidden_gc_version for key in self._keys if key.status == "DeleteAfterTtl"):
+            self._min_gc_version = member.last_gc_version = self._gc_version(member)
+            self._hidden_gc_version = 0
 
     def _gc_version(self, member: Member) -> int:
         return max(member.last_gc_version, self._hidden_gc_version)

@@ -44,7 +44,7 @@ def test_former_name_of_an_option_gets_a_warning_if_the_current_one_is_given_too
 
 def test_empty_interface_counts_as_not_given(short_capture, tmp_path):
     assert run("replay", "-i", "", "-w", tmp_path / "out.pcapng", short_capture).returncode == 0
-    assert "no effect" not in run("diagnose", "-i", "", "--as-given", short_capture).stderr
+    assert "no effect" not in run("diagnose", "-i", "", "-i", "", "--as-given", short_capture).stderr
 
 
 @pytest.mark.parametrize("rule", [*_WITH, *_WITHOUT], ids=lambda rule: " ".join(rule[:3]))

@@ -222,6 +222,37 @@ def test_copy_of_a_cluster_keeps_the_keys_that_were_expiring_during_a_removal(st
     assert gossip(ModelNode(NEWEST), deepcopy(cluster)) == {"lease": ""}
 
 
+def test_copy_of_a_cluster_announces_a_removal_once_the_expiring_keys_are_renewed():
+    member = member_with([KeyValue("lease", "1", status="DeleteAfterTtl"), KeyValue("old", "2")])
+    cluster, node = announced(member)
+    del member.keys[1]
+    cluster.answer(Syn(cluster_id="c"))
+    member.keys[0].value = "renewed"
+    cluster.answer(Syn(cluster_id="c"))
+    assert gossip(node, deepcopy(cluster)) == {"lease": "renewed"}
+
+
+def test_expiring_key_with_the_version_of_a_removal_survives_a_restart():
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node = announced(member)
+    del member.keys[0]
+    gossip(node, cluster)
+    member.keys.append(KeyValue("lease", "x", 3, "DeleteAfterTtl"))
+    gossip(node, cluster)
+    assert gossip(ModelNode(NEWEST), deepcopy(cluster)) == {"b": "2", "lease": "x"}
+
+
+def test_collecting_garbage_after_a_removal_does_not_make_an_old_node_lose_keys():
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node = Membership("c", [member]), ModelNode("0.9")
+    gossip(node, cluster)
+    del member.keys[1]
+    gossip(node, cluster)
+    member.last_gc_version = member.max_version
+    member.keys.append(KeyValue("c", "3"))
+    assert gossip(node, cluster) == {"a": "1", "c": "3"}
+
+
 def test_script_can_make_nodes_start_over_with_a_version_that_we_have_taken():
     a, lease, b = KeyValue("a", "", 1), KeyValue("lease", "", 2, "DeleteAfterTtl"), KeyValue("b", "", 3)
     cluster, node = announced(member_with([a, lease, b]))
