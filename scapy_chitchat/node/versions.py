@@ -151,10 +151,11 @@ class _MemberHistory:
         key = copy(edited)
         is_new_choice = key.version > 0 and key.version not in self._used
         is_ours = getattr(edited, "_assigned", 0) == key.version  # a KeyValueOp record works as a key too
-        # With its own version, this key would count as collected in a copy or a new generation of the member.
-        is_covered = member is self._member and key.status == "DeleteAfterTtl" and key.version <= member.last_gc_version
-        if is_new_choice and not is_ours and not is_covered and key.version in self._taken:
+        if is_new_choice and not is_ours and key.version in self._taken:
             self._resend(key, member)
+            if key.status == "DeleteAfterTtl" and key.version <= member.last_gc_version == self._min_gc_version:
+                self._hidden_gc_version = self._gc_version(member)  # for the same reason as in _start_over
+                self._min_gc_version = member.last_gc_version = key.version - 1
         elif not is_new_choice or self._is_outdated(key.version, member, is_ours=is_ours):
             edited._assigned = edited.version = key.version = self._next_version(key, member) or key.version
         self._used.add(key.version)

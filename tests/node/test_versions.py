@@ -239,7 +239,9 @@ def test_expiring_key_with_the_version_of_a_removal_survives_a_restart():
     gossip(node, cluster)
     member.keys.append(KeyValue("lease", "x", 3, "DeleteAfterTtl"))
     gossip(node, cluster)
-    assert gossip(ModelNode(NEWEST), deepcopy(cluster)) == {"b": "2", "lease": "x"}
+    member.generation_id += 1
+    node.receive(cluster.answer(Syn(cluster_id="c", digest=node.digest())))
+    assert set(node.replicas[member.chitchat_id].live_keys()) == {"b", "lease"}
 
 
 def test_collecting_garbage_after_a_removal_does_not_make_an_old_node_lose_keys():
