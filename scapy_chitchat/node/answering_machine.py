@@ -116,8 +116,8 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     from a peer. So to simulate an ordinary deletion, set the key's ``status`` to ``Delete`` instead. To simulate
     garbage collection, remove a deleted or expiring key and set ``last_gc_version`` to its version.
 
-    Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It also
-    remembers that for at least the last 100 members that you took out, but for no more than four per ``node_id``.
+    Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It
+    remembers the versions of at least the last 100 members that you removed, up to four per ``node_id``.
 
     The machine never starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest
     lists your member.

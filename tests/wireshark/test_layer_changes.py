@@ -122,11 +122,10 @@ def shown_fields():
     return Tables(Chitchat, "chitchat", dissector.OWN_FIELDS).shown
 
 
-def test_fields_that_the_dissector_adds_keep_their_descriptions():
-    """If this fails, a message has a field with the same name as one of them, so rename the message's field."""
-    described = {field.name: (field.type, field.label, field.meaning) for field in shown_fields().values()}
-    for name, description in {**COMMON_FIELDS, **dissector.OWN_FIELDS}.items():
-        assert described[f"chitchat.{name}"] == description
+def test_no_field_of_a_message_takes_the_name_of_one_that_the_dissector_adds():
+    on_wire = {field.name for _, body in Chitchat.payload_guess for field in body.fields_desc}
+    reserved = {*COMMON_FIELDS, *dissector.OWN_FIELDS} - {"node_id"}  # which matches any node in a message
+    assert on_wire & reserved == set(), "rename these fields, or they would change what released filters match"
 
 
 def test_new_messages_node_id_shares_the_released_field_and_keeps_its_description(extended_dissector):

@@ -92,8 +92,8 @@ def page() -> Iterator[str]:
         only lose the messages."""
     )
     yield paragraph(
-        """If `read` or `replay` is started with SIGINT ignored, as a script's background jobs are, it keeps ignoring
-        Ctrl-C. Stop it with SIGTERM instead."""
+        """A script's background jobs are started with SIGINT ignored. If such a job reads captures, as `read` and
+        `replay` do, it keeps ignoring that signal, so stop it with SIGTERM instead."""
     )
     yield paragraph(
         f"""If a command has endless input and you pipe its output to a program such as `head`, it stops when that

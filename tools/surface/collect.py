@@ -36,6 +36,7 @@ def surface(released: Collection[str] = ()) -> dict[str, str]:
         json_keys(),
         _wireshark_entries((ROOT / "lua" / "chitchat.lua").read_text("utf-8")),
         _metric_entries(),
+        _alert_entries((ROOT / "dashboards" / "alerts.yml").read_text("utf-8")),
         _table_entries() if can_check("table ") else (),
         ((f"event {kind}", "") for kind in get_args(Kind)),
         ((f"finding {code}", definition.severity) for code, definition in CODES.items()),
@@ -96,6 +97,10 @@ def _metric_entries() -> Iterator[tuple[str, str]]:
         yield f"metric {metric.name}", metric.kind
         for label in metric.labels:
             yield f"metric {metric.name}{{{label}}}", "label"
+
+
+def _alert_entries(rules: str) -> Iterator[tuple[str, str]]:
+    yield from ((f"alert {name}", "") for name in re.findall(r"- alert: (\w+)", rules))
 
 
 def _table_entries() -> Iterator[tuple[str, str]]:

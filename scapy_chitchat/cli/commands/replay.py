@@ -91,10 +91,10 @@ class DestinationOptions:
             return  # tcpreplay's basic form. An empty --to doesn't count, since it's probably an unset shell variable.
         if not (self.to or self.write or self.as_captured):
             raise WrongUsage("specify a target: --to HOST:PORT, -w FILE or -i IFACE")
-        if self.as_captured and (self.to or self.write):
-            raise WrongUsage("--as-captured cannot be used with --to or -w")
-        if self.as_captured != bool(self.interface):
-            raise WrongUsage("--as-captured and -i IFACE must be used together, and without --to or -w")
+        if (self.as_captured or self.interface) and (self.to or self.write):
+            raise WrongUsage(f"{'--as-captured' if self.as_captured else '-i'} cannot be used with --to or -w")
+        if self.as_captured and not self.interface:
+            raise WrongUsage("--as-captured and -i IFACE must be used together")
         if self.to and len(set(self.targets)) > 1:
             complain(f"only the last --to ({one_line(self.to)}) is used: to reach several nodes, run replay for each")
 
@@ -339,14 +339,14 @@ def _warn(text: str) -> None:
 def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:
     """Return the replay for ``--as-captured``. Raises CommandFailed or WrongUsage if the interface cannot be used."""
     if not hasattr(socket, "AF_PACKET"):
-        raise CommandFailed("--as-captured only works on Linux: use --to or -w instead")
+        raise CommandFailed("sending to an interface only works on Linux: use --to or -w instead")
     interface = target.interface
     try:
         if not (target.allow_remote or is_loopback(interface)):
             raise WrongUsage(f"packets on {interface} leave this machine: add --allow-remote to allow it")
         return replay_to_interface(plan, interface)
     except PermissionError:
-        raise CommandFailed("--as-captured needs root (CAP_NET_RAW); --to works without it") from None
+        raise CommandFailed("sending to an interface needs root (CAP_NET_RAW); --to works without it") from None
     except OSError as error:
         if error.errno == errno.ENODEV:
             interfaces = ", ".join(sorted(name for _, name in socket.if_nameindex()))
