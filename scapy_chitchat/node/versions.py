@@ -60,7 +60,11 @@ class ClusterHistory:
         """Apply the rules to ``members``, and return what to send for each."""
         present = {member.chitchat_id: member for member in members}  # of two with the same ID, the last one counts
         with self._lock:
-            histories = {name: self._members.get(name) or _MemberHistory(member) for name, member in present.items()}
+            by_object = {id(history._member): history for history in reversed(self._members.values())}
+            histories = {
+                name: self._members.get(name) or _MemberHistory(member, by_object.get(id(member)))
+                for name, member in present.items()
+            }
             self._absent_limit = max(self._absent_limit, len(present))  # the whole cluster may leave at once
             self._members = histories | self._recently_absent(present)
             announced = {id(member): histories[name].announce(member) for name, member in present.items()}
@@ -80,7 +84,8 @@ class ClusterHistory:
 class _MemberHistory:
     """What our answers have said about one member."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: Member, before_restart: _MemberHistory | None) -> None:
+        """``before_restart``: the history of the same object, if the user has changed its ID in place."""
         self._member = member
         initial_max = member._initial_max or member.max_version  # any key beyond this is an edit
         initial_keys = {key.version: copy(key) for key in member.keys if 0 < key.version <= initial_max}
@@ -92,7 +97,7 @@ class _MemberHistory:
         # Our side: the keys as we send them, the new version of each resent one by its own, and the taken versions.
         self._sent_keys: Sequence[KeyValue | KeyValueOp] = self._keys
         self._sent_as: dict[int, int] = {}
-        self._taken: set[int] = set()
+        self._taken: set[int] = set(before_restart._taken if before_restart else ())
 
         # The highest versions that any node can have.
         self._key_version = max(initial_keys, default=0)
@@ -182,6 +187,7 @@ class _MemberHistory:
 
     def _start_over(self, member: Member) -> None:
         """Apply rules 2 and 3."""
+        self._equivalent_gc_versions = {}
         keys = sorted(self._keys, key=self._sent_version)
         current = {key.key: key for key in keys}.values()  # a name may be listed twice
         expiring = [key for key in current if key.status == "DeleteAfterTtl"]

@@ -244,6 +244,18 @@ def test_expiring_key_with_the_version_of_a_removal_survives_a_restart():
     assert set(node.replicas[member.chitchat_id].live_keys()) == {"b", "lease"}
 
 
+def test_script_can_keep_counting_its_own_versions_after_a_removal_and_a_restart():
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node = announced(member)
+    del member.keys[1]
+    gossip(node, cluster)
+    member.generation_id += 1
+    for added in [], [KeyValue("c", "3", 3)], [KeyValue("d", "4", 4)]:
+        member.keys.extend(added)
+        node.receive(cluster.answer(Syn(cluster_id="c", digest=node.digest())))
+    assert set(node.replicas[member.chitchat_id].live_keys()) == {"a", "c", "d"}
+
+
 def test_collecting_garbage_after_a_removal_does_not_make_an_old_node_lose_keys():
     member = member_with({"a": "1", "b": "2"})
     cluster, node = Membership("c", [member]), ModelNode("0.9")
