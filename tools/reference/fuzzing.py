@@ -270,6 +270,10 @@ def _sections_on_running() -> Iterator[str]:
         at most half of the cases."""
     )
     yield paragraph(
+        """In a short run, only a few of the simulated members are "considered live". The first tests only make members
+        join, which is enough to trigger an application's key listeners, and later tests keep them alive."""
+    )
+    yield paragraph(
         """Run the fuzzer again after you fix a bug. Once it knows the cause of a failure, it skips similar values, and
         those may trigger other bugs."""
     )
