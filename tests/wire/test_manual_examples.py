@@ -30,7 +30,8 @@ def scripts():
     """The script that sends a crafted SynAck, followed by the two that fuzz."""
     page = (ROOT / "docs" / "scapy.md").read_text("utf-8")
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
-    return re.findall(r"```python\n(.*?)```", sections, re.DOTALL)
+    blocks = re.findall(r"```python\n(.*?)```", sections, re.DOTALL)
+    return [block for block in blocks if not block.startswith(">>> ")]  # tests/manual runs the interactive ones
 
 
 @pytest.fixture
