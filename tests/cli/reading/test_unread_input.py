@@ -40,20 +40,14 @@ LIMITS = {
 }
 
 
-@pytest.fixture(params=COMMANDS)
-def command(request, monkeypatch):
-    name = request.param
-    if name in LIBRARIES and not find_spec(LIBRARIES[name]):
-        pytest.skip(f"{LIBRARIES[name]} is not installed")
-    if name == "watch":  # the user quits at once
+@pytest.fixture
+def run_command(command, tmp_path, monkeypatch):
+    if command in LIBRARIES and not find_spec(LIBRARIES[command]):
+        pytest.skip(f"{LIBRARIES[command]} is not installed")
+    if command == "watch":  # the user quits at once
         monkeypatch.setattr("scapy_chitchat.cli.commands.watch._has_terminal", lambda: True)
         monkeypatch.setattr("scapy_chitchat.cli.commands.watch.Watcher.join", Mock())
         monkeypatch.setattr("scapy_chitchat.watch.app.WatchApp.run", Mock())
-    return name
-
-
-@pytest.fixture
-def run_command(command, tmp_path):
     outputs = (tmp_path / f"output-{number}" for number in count())
 
     def run_command(*words):
@@ -70,6 +64,7 @@ def capture():
 
 
 @pytest.mark.parametrize("order", [[], ["--as-given"]], ids=["merged", "as given"])
+@pytest.mark.parametrize("command", COMMANDS)
 def test_missing_capture_is_reported_however_early_the_reading_ends(command, run_command, capture, tmp_path, order):
     for limit in [[], *LIMITS[command]]:
         result = run_command(*order, *limit, capture, tmp_path / "typo.pcap")
@@ -81,6 +76,7 @@ def test_missing_capture_is_reported_however_early_the_reading_ends(command, run
         assert result.returncode == (3 if has_verdict else 1), (limit, result.stderr)
 
 
+@pytest.mark.parametrize("command", COMMANDS)
 def test_filter_that_a_command_cannot_apply_is_mentioned(command, run_command, capture):
     result = run_command(capture, "host", "10.42.3.12")
     if command == "read":
@@ -90,7 +86,7 @@ def test_filter_that_a_command_cannot_apply_is_mentioned(command, run_command, c
         assert "filter" in result.stderr
 
 
-@pytest.mark.parametrize("command", sorted(set(COMMANDS) - {"watch"}), indirect=True)  # which quits too early
+@pytest.mark.parametrize("command", sorted(set(COMMANDS) - {"watch"}))  # which quits too early
 def test_bytes_after_compressed_data_are_mentioned_and_change_nothing_else(
     command, run_command, short_capture, tmp_path
 ):
