@@ -8,6 +8,7 @@ we announced last time, and apply these rules:
    In a member that is edited in place, ``max_version`` and everything up to ``last_gc_version`` count as used.
 2. If a key is gone, nodes must start over, so ``last_gc_version`` goes above every version that they can have. The
    exception is a deleted or expiring key that ``last_gc_version`` already covers, which is normal garbage collection.
+   A key that we have only ever announced as deleted doesn't count, because no node has a value for it.
 3. Nodes that start over discard expiring keys up to ``last_gc_version``, so we *resend* those with a new version. If
    the removed key was the newest, a node could get it back from a peer, so we also resend the next newest, unless the
    user has raised ``last_gc_version`` themselves.
@@ -99,6 +100,9 @@ class _MemberHistory:
         self._sent_as: dict[int, int] = {}
         self._taken: set[int] = set(before_restart._taken if before_restart else ())
 
+        self._live_names: set[str] = set()
+        """The keys that had a value in any answer before the last edit."""
+
         # The highest versions that any node can have.
         self._key_version = max(initial_keys, default=0)
         self._max_version = self._last_gc_version = 0
@@ -135,8 +139,9 @@ class _MemberHistory:
         self._latest = max(self._max_version, member.max_version, *(key.version for key in keys))
         previous = {key.version: key for key in self._keys}
         self._keys = [old if (old := previous.get(key.version)) == key else self._numbered(key, member) for key in keys]
-        names = {key.key for key in self._keys}
-        if any(key.key not in names and not self._is_collected(key, member) for key in self._sent_keys):
+        self._live_names.update(key.key for key in self._sent_keys if key.status != "Delete")
+        gone = self._live_names - {key.key for key in self._keys}
+        if any(key.key in gone and not self._is_collected(key, member) for key in self._sent_keys):
             self._start_over(member)
         if self._hidden_gc_version:
             self._stop_hiding_gc_version(member)

@@ -172,6 +172,19 @@ def test_removed_key_disappears_from_a_node_that_missed_its_last_change(status):
     assert gossip(node, cluster) == {"b": "2"}
 
 
+@pytest.mark.parametrize("is_added_later", [False, True], ids=["from the start", "added later"])
+def test_removing_a_key_that_was_only_ever_deleted_changes_no_version(is_added_later):
+    keys = [KeyValue("a", "1", version=1), KeyValue("b", "", version=2, status="Delete")]
+    member = member_with(keys[:1] if is_added_later else keys[:])
+    cluster, node = announced(member)
+    member.key_values = keys
+    gossip(node, cluster)
+    del member.keys[1]
+    answer = cluster.answer(Syn(cluster_id="c"))
+    assert (answer.digest[0].last_gc_version, answer.digest[0].max_version) == (0, 2)
+    assert [(op.key, op.version) for op in answer.delta[1:]] == [("a", 1)]
+
+
 @pytest.mark.parametrize("status", ["DeleteAfterTtl", "Delete"])
 def test_garbage_collection_by_the_user_does_not_make_nodes_start_over(status):
     member = member_with([KeyValue("a", "", status=status), KeyValue("b", "")])
