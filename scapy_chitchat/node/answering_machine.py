@@ -111,11 +111,11 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
     you add or edit gets the next version, unless you give it an unused one yourself. Without ``allow_remote``, a member
     that you add with a non-loopback address is left out, with a warning.
 
-    Removing a key makes nodes fetch the whole member again. From then on, the member and its keys may be sent with
-    higher versions than the ones you gave them. If the member needs several datagrams, a node may also get the key back
-    from a peer. So to simulate an ordinary deletion, set the key's ``status`` to ``Delete`` instead. To simulate
-    garbage collection, remove a deleted or expiring key and set ``last_gc_version`` to its version. Never lower
-    it after a removal, and be aware that chitchat 0.9 can lose other keys whenever you raise it.
+    Removing a key that has had a value makes nodes fetch the whole member again. From then on, the member and its keys
+    may be sent with higher versions than the ones you gave them. If the member needs several datagrams, a node may also
+    get the key back from a peer. So to simulate an ordinary deletion, set the key's ``status`` to ``Delete`` instead.
+    To simulate garbage collection, remove a deleted or expiring key and set ``last_gc_version`` to its version. Never
+    lower it after a removal, and be aware that chitchat 0.9 can lose other keys whenever you raise it.
 
     Keep using the same ``Membership``, because a new one doesn't know which versions the nodes already have. It
     remembers the versions of at least the last 100 members that you removed, up to four per ``node_id``.

@@ -8,7 +8,7 @@ we announced last time, and apply these rules:
    In a member that is edited in place, ``max_version`` and everything up to ``last_gc_version`` count as used.
 2. If a key is gone, nodes must start over, so ``last_gc_version`` goes above every version that they can have. The
    exception is a deleted or expiring key that ``last_gc_version`` already covers, which is normal garbage collection.
-   A key that we have only ever announced as deleted doesn't count, because no node has a value for it.
+   Nor do nodes start over for a key that we have only ever announced as deleted, since we gave them no value for it.
 3. Nodes that start over discard expiring keys up to ``last_gc_version``, so we *resend* those with a new version. If
    the removed key was the newest, a node could get it back from a peer, so we also resend the next newest, unless the
    user has raised ``last_gc_version`` themselves.
@@ -101,7 +101,7 @@ class _MemberHistory:
         self._taken: set[int] = set(before_restart._taken if before_restart else ())
 
         self._live_names: set[str] = set()
-        """The keys that had a value in any answer before the last edit."""
+        """The keys that we have announced with a value. Only removing one of these makes nodes start over."""
 
         # The highest versions that any node can have.
         self._key_version = max(initial_keys, default=0)
@@ -114,7 +114,7 @@ class _MemberHistory:
         """A ``last_gc_version`` that we send without writing it into the member. See ``_start_over``."""
         self._equivalent_gc_versions: dict[int, int] = {}
         """A removal's ``last_gc_version``, by the version of the key that we resent right after it. If the user raises
-        it to that version, nothing more is collected, and chitchat 0.9 would lose keys if we announced the change."""
+        it to that version, no more values disappear, and chitchat 0.9 would lose keys if we announced the change."""
         self._latest = 0
         """While we number the edits, the version before the next one."""
 
@@ -219,7 +219,7 @@ class _MemberHistory:
         # If the user did it, this may be a copy of a real member, whose next version we must not take.
         if keys and has_newer_removed_key and not is_done_by_user:
             self._resend(keys[-1], member)
-            if not expiring and keys[-1].status == "Set":
+            if not expiring:
                 self._equivalent_gc_versions = {member.max_version: gc_version}
 
     def _stop_hiding_gc_version(self, member: Member) -> None:

@@ -280,6 +280,18 @@ def test_collecting_garbage_after_a_removal_does_not_make_an_old_node_lose_keys(
     assert gossip(node, cluster) == {"a": "1", "c": "3"}
 
 
+def test_collecting_a_tombstone_that_a_removal_resent_does_not_make_an_old_node_lose_keys():
+    member = member_with([KeyValue("a", "1"), KeyValue("b", "2"), KeyValue("c", "", status="Delete")])
+    cluster, node = Membership("c", [member]), ModelNode("0.9")
+    gossip(node, cluster)
+    for index in (0, -1):
+        del member.keys[index]
+        gossip(node, cluster)
+    member.last_gc_version = member.max_version
+    member.keys.append(KeyValue("d", "3"))
+    assert gossip(node, cluster) == {"b": "2", "d": "3"}
+
+
 def test_script_can_make_nodes_start_over_with_a_version_that_we_have_taken():
     a, lease, b = KeyValue("a", "", 1), KeyValue("lease", "", 2, "DeleteAfterTtl"), KeyValue("b", "", 3)
     cluster, node = announced(member_with([a, lease, b]))
