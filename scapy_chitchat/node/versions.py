@@ -8,7 +8,7 @@ we announced last time, and apply these rules:
    In a member that is edited in place, ``max_version`` and everything up to ``last_gc_version`` count as used.
 2. If a key is gone, nodes must start over, so ``last_gc_version`` goes above every version that they can have. The
    exception is a deleted or expiring key that ``last_gc_version`` already covers, which is normal garbage collection.
-   Nor do nodes start over for a key that we have only ever announced as deleted, since we gave them no value for it.
+   Nodes also don't start over for a key that we have only ever announced as deleted, since we never sent them a value.
 3. Nodes that start over discard expiring keys up to ``last_gc_version``, so we *resend* those with a new version. If
    the removed key was the newest, a node could get it back from a peer, so we also resend the next newest, unless the
    user has raised ``last_gc_version`` themselves.
@@ -101,7 +101,7 @@ class _MemberHistory:
         self._taken: set[int] = set(before_restart._taken if before_restart else ())
 
         self._live_names: set[str] = set()
-        """The keys that we have announced with a value. Only removing one of these makes nodes start over."""
+        """The keys that we have announced with a value. Removing any other key doesn't make nodes start over."""
 
         # The highest versions that any node can have.
         self._key_version = max(initial_keys, default=0)
@@ -114,7 +114,8 @@ class _MemberHistory:
         """A ``last_gc_version`` that we send without writing it into the member. See ``_start_over``."""
         self._equivalent_gc_versions: dict[int, int] = {}
         """A removal's ``last_gc_version``, by the version of the key that we resent right after it. If the user raises
-        it to that version, no more values disappear, and chitchat 0.9 would lose keys if we announced the change."""
+        it to that version, nodes have no further values to drop, so we don't announce the change, which would make
+        chitchat 0.9 lose keys."""
         self._latest = 0
         """While we number the edits, the version before the next one."""
 
