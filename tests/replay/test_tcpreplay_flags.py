@@ -119,3 +119,7 @@ def test_limit_stops_without_waiting_for_more_piped_input(tmp_path, mock_address
 def test_limit_beyond_the_first_pass_still_reports_a_mistyped_node(short_capture, tmp_path):
     result = run("replay", "-w", tmp_path / "out.pcapng", "-l0", "-L45", "--map-node", "typo=b", short_capture)
     assert "typo; check --map-node" in result.stderr
+
+
+def test_duration_stops_the_replay_as_seconds_does(tmp_path):
+    assert send_times(write_syns_at(tmp_path / "in.pcapng", 0, 1, 400), "--duration=100") == [0, 1]

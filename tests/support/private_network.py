@@ -57,6 +57,20 @@ def enter_private_network() -> Iterator[None]:
                 raise OSError(ctypes.get_errno(), "could not return to the original network namespace")
 
 
+@contextmanager
+def enter_namespace(command_prefix: list[str]) -> Iterator[None]:
+    """Run the block in a namespace from namespaces.py. Sockets that it opens stay there afterward."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open(_CURRENT_NAMESPACE) as original, open(f"/var/run/netns/{command_prefix[-1]}") as other:
+        if libc.setns(other.fileno(), _CLONE_NEWNET):
+            raise OSError(ctypes.get_errno(), "could not enter the network namespace")
+        try:
+            yield
+        finally:
+            if libc.setns(original.fileno(), _CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), "could not return to the original network namespace")
+
+
 def _bring_loopback_up() -> None:
     import fcntl  # Windows doesn't have it
 

@@ -100,6 +100,7 @@ def ethertype(data: bytes, offset: int) -> NextHeader | None:
 
 MIN_ETHERTYPE = 0x0600
 """The smallest EtherType; a smaller number in its place is the length of an LLC frame."""
+VLAN_ETHERTYPES = (0x8100, 0x88A8, 0x9100, 0x9200, 0x9300)
 
 
 def _tag(data: bytes, offset: int) -> NextHeader:
@@ -213,11 +214,7 @@ def nsh(data: bytes, offset: int) -> NextHeader | None:
 ETHERTYPES: dict[int, Opener] = {
     0x0800: ip,
     0x86DD: ip,
-    0x8100: _tag,
-    0x88A8: _tag,
-    0x9100: _tag,
-    0x9200: _tag,
-    0x9300: _tag,
+    **dict.fromkeys(VLAN_ETHERTYPES, _tag),
     0x8926: after(4, ethertype),  # VN-Tag
     0x88E7: _backbone,
     0x892F: after(4, ethertype),  # High-availability Seamless Redundancy
