@@ -2,6 +2,7 @@
 """Tests ``Recording``, which saves a live capture to one file (``-w``) or to rotated files (``-C`` and ``-W``)."""
 
 import os
+import random
 import struct
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -10,10 +11,10 @@ import pytest
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
 from scapy_chitchat.capture.files.frame import RAW_IP
-from scapy_chitchat.capture.sniffing.privileges import Account
+from scapy_chitchat.capture.sniffing.privileges import Account, acting_as
 from scapy_chitchat.capture.sniffing.recording import Recording
 from scapy_chitchat.capture.writing import WriteError
-from tests.support.systems import needs_root
+from tests.support.systems import needs_root, needs_unix
 
 FRAME_SIZE = 36
 """What a frame of up to four bytes takes in a pcapng file."""
@@ -144,3 +145,63 @@ def test_unlimited_rotation_is_refused_in_a_folder_that_the_user_cannot_write_to
     with pytest.raises(CaptureError, match=r"out1 could not be created .* add -W"):
         start(size=TWO_FRAMES, account=NOBODY)
     assert owners() == {}
+
+
+# --- files that are deleted during the capture ---
+
+
+def play(steps, *, files=3, account=NOBODY):
+    """Save a frame for each letter, and delete the file for each digit. Return the warnings and the number lost."""
+    os.chmod(".", 0o755)
+    warnings = []
+    recording = Recording("out", TWO_FRAMES, files, account, warnings.append)
+    recording.begin(RAW_IP, ["eth0"])
+    for step in steps:
+        if step.isdigit():
+            os.remove(f"out{step}")
+        with acting_as(account):
+            if step.isalpha():
+                recording.frame(Frame(number=1, time=0, decimals=9, linktype=RAW_IP, data=step.encode(), length=1))
+            recording.flush()
+    recording.close()
+    return warnings, recording.lost
+
+
+@needs_root
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        pytest.param("abc0defgh", {"out1": "cd", "out2": "efgh"}, id="finished file"),
+        pytest.param("abc0defghijklmn", {"out1": "ij", "out2": "klmn"}, id="two rounds"),
+        pytest.param("abc1def", {"out0": "abde", "out2": "f"}, id="current file"),
+    ],
+)
+def test_previous_file_takes_over_from_a_deleted_one_with_one_warning(steps, expected):
+    (warning,), lost = play(steps)
+    assert (saved_files(), lost) == (expected, 0)
+    assert "the file before it gets its packets" in warning
+
+
+@needs_root
+def test_frames_are_reported_as_lost_if_no_file_is_left():
+    warnings, lost = play("a120bcde")
+    assert lost == 4
+    assert "packets are being lost" in warnings[0]
+
+
+@needs_unix("deleting an open file")
+def test_deleted_current_file_is_created_again_if_that_is_allowed():
+    (warning,), _ = play("abc1de", account=None)
+    assert saved_files() == {"out0": "ab", "out1": "de"}
+    assert "out1 was deleted" in warning
+
+
+@needs_root
+@pytest.mark.parametrize("seed", range(20))
+def test_newest_frame_is_saved_whichever_files_are_deleted_as_long_as_one_is_left(seed):
+    draw = random.Random(seed)
+    steps = [*"a" * draw.randrange(30), *draw.sample("01234", draw.randint(1, 4))]
+    draw.shuffle(steps)
+    _, lost = play([*steps, "z"], files=5)
+    assert "z" in "".join(saved_files().values())
+    assert lost == 0
