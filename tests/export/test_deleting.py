@@ -11,6 +11,7 @@ from scapy_chitchat.export import formats
 from scapy_chitchat.export.distributed import dask
 from tests.support import PCAPS
 from tests.support.commands import run
+from tests.support.systems import needs_unix
 
 CAPTURE = PCAPS / "v0-bad-cluster.pcap"
 DELETION_WARNING = "tables have been deleted"
@@ -75,3 +76,51 @@ def test_nothing_is_deleted_if_the_scheduler_cannot_be_reached(tmp_path, monkeyp
     result = run("export", CAPTURE, "-o", tmp_path, "--force", "--scheduler", "local")
     assert result.stderr == "scapy-chitchat: no scheduler\n"
     assert old_table.exists()
+
+
+@needs_unix("colons in file names")
+@with_path_and_url
+def test_force_does_not_cut_the_output_folder_at_a_double_colon(scheme, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    other_export = add_old_table(tmp_path / "tables-fd00")
+    replaced = add_old_table(tmp_path / "tables-fd00::2")
+    assert run("export", CAPTURE, "-o", f"{scheme}tables-fd00::2", "--force").returncode == 0
+    assert other_export.exists()
+    assert not replaced.exists()
+
+
+@needs_unix("symbolic links")
+@with_path_and_url
+@pytest.mark.parametrize("level", range(3), ids=["hour", "cluster", "table"])
+def test_force_leaves_a_linked_folder_in_place(scheme, level, tmp_path):
+    old = add_old_table(tmp_path / "tables")
+    link = old.parents[level]
+    link.symlink_to(link.rename(tmp_path / "big-disk"))
+    assert run("export", CAPTURE, "-o", f"{scheme}{tmp_path / 'tables'}", "--force").returncode == 0
+    assert link.is_symlink()
+    assert not old.exists()
+
+
+@needs_unix("symbolic links")
+def test_force_deletes_nothing_if_a_table_is_a_broken_link(tmp_path):
+    old = add_old_table(tmp_path)
+    (tmp_path / "events").symlink_to("unmounted")
+    result = run("export", CAPTURE, "-o", tmp_path, "--force")
+    assert old.exists()
+    assert result.returncode == 1
+    assert "events is a broken link" in result.stderr
+
+
+@with_path_and_url
+def test_force_keeps_the_old_tables_if_no_message_matches(scheme, tmp_path):
+    old = add_old_table(tmp_path)
+    result = run("export", CAPTURE, "--port", 9, "-o", f"{scheme}{tmp_path}", "--force")
+    assert old.exists()
+    assert result.returncode == 0
+    assert "no traffic to or from port 9" in result.stderr
+
+
+@pytest.mark.parametrize("chain", ["simplecache::file://", "simplecache::", "filecache::simplecache::file://"])
+def test_fsspec_chain_is_still_a_url(chain, tmp_path):
+    assert run("export", f"{chain}{CAPTURE}", "-o", tmp_path).returncode == 0
+    assert list(tmp_path.glob("messages/*/*/*.parquet"))

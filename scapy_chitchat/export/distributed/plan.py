@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from scapy_chitchat.export.distributed import notes
-from scapy_chitchat.export.distributed.capture_parts import CapturePlace
+from scapy_chitchat.export.distributed.capture_parts import CapturePart, CapturePlace
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.distributed.tasks import (
     TableSizes,
@@ -157,6 +157,15 @@ class ExportOutcome(NamedTuple):
     """The numbers of files and of rows, by table."""
     corrections: list[str]
     """One line for each flaw in the captures that was corrected to find events, such as a wrong clock."""
+
+
+def outcome_if_empty(work: Work) -> ExportOutcome | None:
+    """Return the outcome of an export that has no messages, without writing anything. Return None if it has any."""
+    place = place_before(work, 0)
+    while not place.is_end:
+        if next(iter(CapturePart(work.captures, place)), None) is not None:
+            return None
+    return ExportOutcome(place, Counter(), Counter(), [])
 
 
 class InlineExecutor(Executor):
