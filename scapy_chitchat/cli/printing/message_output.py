@@ -113,7 +113,7 @@ class Output:
 
     def print_notes(self) -> None:
         """Print on standard error why no message passed the filters, and what was lost or could not be read."""
-        hint = self.unmatched.line(self.totals.messages)
+        hint = self.unmatched.line(self.totals.messages, self.counters.other)
         if hint is not None:
             complain(hint)
         complain(*notes(self.counters))

@@ -270,3 +270,12 @@ def test_no_match_hint_lists_8_shortened_and_escaped_names(tmp_path):
 
     names = [rf"n{number}\x1b{'x' * 57}…" for number in range(8)]  # 60 characters each, before escaping
     assert hint.endswith(f" are {', '.join(names)} …\n")
+
+
+@pytest.mark.parametrize("words", ["port 7390", "port 7390 --jobs 2", "--to 10.0.0.2:7390"])
+def test_no_match_hint_counts_the_datagrams_that_could_not_be_decoded(tmp_path, words):
+    plain = write_datagrams(tmp_path / "plain.pcap", [SYN])
+    sealed = write_datagrams(tmp_path / "sealed.pcap", [b"encrypted"] * 23, port=7390)
+    hint = run("read", "-r", plain, "-r", sealed, *words.split()).stderr
+    assert "23 other UDP datagrams didn't look like chitchat" in hint
+    assert "--port" in hint
