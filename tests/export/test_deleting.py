@@ -124,3 +124,10 @@ def test_force_keeps_the_old_tables_if_no_message_matches(scheme, tmp_path):
 def test_fsspec_chain_is_still_a_url(chain, tmp_path):
     assert run("export", f"{chain}{CAPTURE}", "-o", tmp_path).returncode == 0
     assert list(tmp_path.glob("messages/*/*/*.parquet"))
+
+
+def test_force_refuses_a_chain_that_fsspec_would_cut_short(tmp_path):
+    other_export = add_old_table(tmp_path / "tables-fd00")
+    result = run("export", CAPTURE, "-o", f"simplecache::file://{tmp_path}/tables-fd00::2", "--force")
+    assert other_export.exists()
+    assert result.returncode == 1

@@ -179,7 +179,7 @@ def play(steps, *, files=3, account=NOBODY):
 def test_previous_file_takes_over_from_a_deleted_one_with_one_warning(steps, expected):
     (warning,), lost = play(steps)
     assert (saved_files(), lost) == (expected, 0)
-    assert "the file before it gets its packets" in warning
+    assert "its packets go to the previous file" in warning
 
 
 @needs_root
@@ -205,3 +205,13 @@ def test_newest_frame_is_saved_whichever_files_are_deleted_as_long_as_one_is_lef
     _, lost = play([*steps, "z"], files=5)
     assert "z" in "".join(saved_files().values())
     assert lost == 0
+
+
+@needs_root
+def test_previous_file_takes_over_if_the_user_owns_the_files_but_not_their_folder():
+    for name in ("out0", "out1", "out2"):
+        Path(name).touch()
+        os.chown(name, NOBODY.uid, NOBODY.gid)
+    warnings, _ = play("abc0defghi")
+    assert saved_files() == {"out1": "i", "out2": "efgh"}
+    assert len(warnings) == 1
