@@ -25,9 +25,11 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
+from tests.support.diagnosing import diagnose_json
 from tests.support.trust.frames import SYN
 from tests.support.trust.judge import Judge, View, disagreements
 from tests.support.trust.outputs import mistakes_in
+from tests.support.trust.reactions import ReactionStory, reaction_mistakes
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
 from tests.support.trust.truncation import truncation_mistakes
@@ -64,7 +66,8 @@ def try_seed(
         results = []
         try:
             trial = _Trial(kind(seed), Path(temporary))
-            views = trial.truncated_results() if truncated else trial.results()
+            usual = trial.reaction_results() if isinstance(trial.story, ReactionStory) else trial.results()
+            views = trial.truncated_results() if truncated else usual
             for result in trial.output_results(outputs, places) if outputs else views:
                 results.append(result)
                 if any(check == stop_at for check, _ in result.mistakes):
@@ -116,6 +119,20 @@ class _Trial:
             yield self._part(whole, one_host)
         else:
             yield self._part(several, self.folder / "hosts")
+
+    def reaction_results(self):
+        story = self.story
+        for name, machine in (("network", None), ("healthy", story.healthy[-1]), ("faulty", story.faulty[0])):
+            captured = self.simulation.captured(machine)
+            last_senders = {datagram.machines[0] for at, datagram in captured if at > story.end - 5}
+            if machine and machine.number not in last_senders:
+                continue  # a capture on a stopped node's host can't show how the story ends
+            path = write_simulated_capture(self.folder / f"{name}.pcap", captured)
+            early = [(at, datagram) for at, datagram in captured if at < story.reacted_at]
+            before = diagnose_json(write_simulated_capture(self.folder / f"{name}-before.pcap", early))
+            mistakes = list(reaction_mistakes(self.simulation, before, diagnose_json(path)))
+            truth = self._truth(View([machine] if machine else story.machines), [*story.faults, *story.routine])
+            yield Result(story.seed, name, mistakes, [str(path)], truth)
 
     def output_results(self, outputs, places):
         story = self.story
