@@ -38,6 +38,9 @@ from scapy_chitchat.cluster.traffic.peers import Peer, Peers, RecentPairs
 from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.identity import ChitchatId
 
+_ROUNDS_UNTIL_STOPPED = 2
+"""A running node shows a sign of life in every round, but we may only see it a round later."""
+
 
 class Tracker:
     """One cluster, as the captured messages show it."""
@@ -93,6 +96,16 @@ class Tracker:
         entries = sum(observer.model.entries for observer in self.observers.values())
         wrong = sum(observer.model.wrong_entries for observer in self.observers.values())
         return 1 - wrong / entries if entries else None
+
+    def time_of_phi(self, observer: Observer, subject: int, time: int) -> int:
+        """Return the time for which to calculate a phi. A stopped observer's doubts about a survivor don't grow."""
+        slack = _ROUNDS_UNTIL_STOPPED * self.timing.interval
+        if not slack or time - observer.last_digest_at <= slack or subject not in self.lives:
+            return time
+        last_sign_of_life = max(observer.last_digest_at, self.lives[observer.generation].last_rise)
+        has_stopped = time - last_sign_of_life > slack
+        has_survived = self.lives[subject].last_rise > min(time - slack, last_sign_of_life + slack)
+        return last_sign_of_life if has_stopped and has_survived else time
 
     def message_captured(self, sent: Delivered, decimals: int) -> None:
         """Advance to the next message of the cluster. Call it before passing the message's digest and delta."""
@@ -211,6 +224,9 @@ class Tracker:
         result = observer.settle_inbox(sent, answered, begins_round)
         self._apply_messages(observer, result.read, sent.digest)
         self.losses.inbox_settled(observer, result, begins_round, self.timing.interval, self.anomalies.loopback)
+        for message in result.read + result.skipped:  # on one host's capture, a lost message can seem to have been read
+            if message.sections and sent.digest is not None:
+                observer.note_missed_changes(message, sent.digest)
         for message in result.read:
             message.settle_as_read()
         for message in result.skipped:

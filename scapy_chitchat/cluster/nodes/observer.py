@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.settings import RulesName
 from scapy_chitchat.cluster.nodes.failure_detector import FailureDetector
-from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold
+from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings
 from scapy_chitchat.cluster.nodes.replica_model import Misprediction, ReplicaModel, SectionEffect
 from scapy_chitchat.cluster.nodes.rounds import Rounds
@@ -61,6 +61,8 @@ class Observer:
         self.own_versions: deque[OwnVersion] = deque(maxlen=_MAX_OWN_VERSIONS)
         self.dropped: dict[int, int] = {}
         """The subjects that have disappeared from its digests, and when each one did."""
+        self._missed: dict[int, tuple[int, int]] = {}
+        """By subject, the version at which it stayed although it was sent a higher one, and since when."""
 
     # --- messages that the observer reads ---
 
@@ -104,6 +106,27 @@ class Observer:
             risen = self.model.read_digest(message.digest, now)
             self.detector.heartbeats_rose(risen, now, settings)
         return self.model.read_delta(message) if message.sections else []
+
+    def note_missed_changes(self, message: Delivered, next_digest: Digest) -> None:
+        """Record which changes in a message never arrived, according to the observer's next digest."""
+        for subject, section in message.sections:
+            version = next_digest.max_version_of(subject)
+            if version >= section.max_version or subject not in next_digest:
+                self._missed.pop(subject, None)
+            elif subject not in self._missed or self._missed[subject][0] != version:
+                self._missed[subject] = version, message.time
+
+    def keeps_missing(self, message: Delivered, interval: int) -> bool:
+        """Return whether a message repeats changes that have been failing to reach the observer for several rounds."""
+        sender = None if message.sender is None else self.detector.windows.get(message.sender)
+        if sender is not None and sender.alive is False:
+            return False  # this may be the first message to get through after a partition
+        for subject, _ in message.sections:
+            version, since = self._missed.get(subject, (None, 0))
+            is_stuck = version == self.last_digest.max_version_of(subject)
+            if is_stuck and self.last_digest_at - since >= pause_threshold(interval):
+                return True
+        return False
 
     # --- digests that the observer sends ---
 
@@ -172,6 +195,7 @@ class Observer:
         self.detector.forget([subject])
         self.model.forget_subject(subject)
         self.dropped.pop(subject, None)
+        self._missed.pop(subject, None)
 
     def forget_generations(self, generations: set[int]) -> None:
         """Remove what the observer knows about generations that are gone from the whole cluster."""
@@ -179,3 +203,4 @@ class Observer:
         self.model.forget_generations(generations)
         for generation in generations:
             self.dropped.pop(generation, None)
+            self._missed.pop(generation, None)
