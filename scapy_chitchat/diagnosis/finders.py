@@ -21,7 +21,7 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.inference.split import Split
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import RECENT

@@ -21,6 +21,7 @@ from itertools import accumulate, pairwise
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
+from scapy_chitchat.cluster.base.pod_names import deployment_of
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, Span, total_length, union
@@ -32,12 +33,6 @@ UNKNOWN: Role = frozenset()
 STEADY = 90 * SECOND
 """How long a node has to stay up to end a crash loop. ChitchatNotReady waits for longer than this."""
 
-_RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
-"""The characters that Kubernetes uses in generated names."""
-_DEPLOYMENT_POD = re.compile(rf"(?P<deployment>.+)-{_RANDOM}{{6,10}}-{_RANDOM}{{5}}")
-"""A Deployment's name, its ReplicaSet's hash and five random characters, as in quickwit-metastore-5d8f7c9b6-x2k4p."""
-_TRUNCATED_POD = re.compile(rf"(?=.{{63}}$)(?P<deployment>.+?)(-{_RANDOM}{{,10}})?{_RANDOM}{{5}}")
-"""A long name of that kind. Kubernetes truncates it to 58 characters before adding the five random ones."""
 _STATEFUL_POD = re.compile(r"(?P<set>.+)-(?P<number>[0-9]{1,9})")
 """A StatefulSet's name and a number, as in quickwit-indexer-0."""
 _ANY_SERVICE = ""
@@ -195,9 +190,8 @@ class Roles:
 
 
 def _pod_name(node_id: str, node_ids: Collection[str]) -> PodName:
-    match = _DEPLOYMENT_POD.fullmatch(node_id) or _TRUNCATED_POD.fullmatch(node_id)
-    if match:
-        return PodName(match["deployment"])
+    if deployment := deployment_of(node_id):
+        return PodName(deployment)
     match = _STATEFUL_POD.fullmatch(node_id)
     # Plenty of names end in a number, but a StatefulSet also has a pod 0.
     if match and f"{match['set']}-0" in node_ids:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.inference.split import Split
 from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
 from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
 from scapy_chitchat.diagnosis.episode import Episode, Suggestion, Words
@@ -100,6 +100,8 @@ def split(found: Split, episode: Episode) -> Words:
         if episode.from_start:
             length = f"at least {length}"
         ending = "and then healed" if found.has_healed else "until one side went silent"
+        if found.is_partly_healed:
+            ending = "until only some of the sides reconnected"
         text = f"The cluster was partitioned for {length} {ending}: messages {where} were lost."
     evidence = f"frame {found.frame}: each side's heartbeats are increasing, but not in the other side's digests"
     return Words(text, [evidence], Suggestion("timeline --kind split"))

@@ -18,6 +18,7 @@ For example, suppose that alice's heartbeat goes from 100 to 104 over one round,
 Read tracker.py first. It creates the other parts, and calls them for each message. Besides those above, they are:
 
 - hearing.py, which works out who hears whom, for partitions.py.
+- successors.py, which follows the sides of a split (split.py) through restarts, also for partitions.py.
 - key_values.py, which reports changes to keys.
 - anomalies.py, which finds stuck key-values, large digests and wrong addresses.
 - ignored_nodes.py, which finds nodes that keep sending while their peers ignore them.

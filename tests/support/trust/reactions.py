@@ -111,9 +111,11 @@ def reaction_mistakes(simulation, before, after):
             yield "never ends", texts
         return
 
+    # A partition is always a problem. But if a capture only shows missing nodes, curing some of them is an improvement.
+    must_stay_serious = any(entry["kind"] == "split" or story.cure == "never" for entry in ongoing(before, ["problem"]))
     if not ongoing(after) or "healed" in texts:
         yield "false recovery", texts
-    elif story.fault != "pause" and ongoing(before, ["problem"]) and not ongoing(after, ["problem"]):
+    elif story.fault != "pause" and must_stay_serious and not ongoing(after, ["problem"]):
         yield "milder", texts
     for entry in ongoing(after):
         if route := re.search(r"essages from (.*?) to (.*?) are being lost", entry["text"]):

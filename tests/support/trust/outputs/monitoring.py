@@ -78,6 +78,14 @@ def mistakes(simulation, view, capture):
     yield from _stale_values("ChitchatExporterGone", *watch({second: {} for second in later}, checks).values())
 
 
+def alerts_over_time(capture, end):
+    """Return the firing alerts at each scrape. After the second ``end``, everything stays as it was."""
+    scrapes = dict(_scrapes(capture, range(STEP, end + 1, STEP)))
+    last = max(scrapes)
+    scrapes |= {second: _extrapolated(scrapes, last, second) for second in range(last + STEP, last + ENDING, STEP)}
+    return {second: screen.alerts for second, screen in screens(capture.parent, _series(scrapes), scrapes, {}).items()}
+
+
 # --- what Prometheus stores ---
 
 
