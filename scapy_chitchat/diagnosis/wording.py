@@ -95,12 +95,13 @@ def split(found: Split, episode: Episode) -> Words:
     if episode.until is None:
         text = f"The cluster is partitioned: messages {where} are being lost."
     else:
-        until = found.until or episode.until
-        length = duration(until - found.since)
+        # If only some of the sides reconnected, the partition lasted until the others did too.
+        last = found.sequel if found.has_healed and found.sequel else found
+        length = duration((last.until or found.until or episode.until) - found.since)
         if episode.from_start:
             length = f"at least {length}"
-        ending = "and then healed" if found.has_healed else "until one side went silent"
-        if found.is_partly_healed:
+        ending = "and then healed" if last.has_healed else "until one side went silent"
+        if last is not found and last.until is None:
             ending = "until only some of the sides reconnected"
         text = f"The cluster was partitioned for {length} {ending}: messages {where} were lost."
     evidence = f"frame {found.frame}: each side's heartbeats are increasing, but not in the other side's digests"

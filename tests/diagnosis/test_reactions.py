@@ -25,6 +25,8 @@ def recording(name):
         ("mute-restart-never-heals", "messages from qw-indexer-3 to"),
         ("direction-changes", "messages from qw-indexer-3 to"),
         ("long-restart-in-partition", "restarted after 70"),
+        ("one-of-two-moved", "messages between n6 and"),
+        ("down-during-partial-cure", "messages between n6 and"),
     ],
 )
 def test_partition_continues_if_the_restarted_node_is_still_cut_off(name, words):
@@ -33,7 +35,16 @@ def test_partition_continues_if_the_restarted_node_is_still_cut_off(name, words)
     assert words in problem["text"]
 
 
-@pytest.mark.parametrize("name", ["cured-but-one-link", "slow-join-after-cure", "wrong-seed-after-cure"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "cured-but-one-link",
+        "slow-join-after-cure",
+        "wrong-seed-after-cure",
+        "scale-up-after-cure",
+        "crash-loop-after-cure",
+    ],
+)
 def test_partition_is_over_if_the_network_no_longer_keeps_the_restarted_node_out(name):
     (split,) = (entry for entry in diagnose_json(recording(name)) if entry["kind"] == "split")
     assert split["until"] is not None

@@ -38,8 +38,10 @@ class Split(msgspec.Struct, eq=False):
     """When requests between the sides started being answered again, or 0 if they haven't."""
     origin: int = 0
     """If this split took over from earlier ones, when the first of them began."""
-    remainder: Split | None = None
-    """If the split ended because only some of its sides reconnected, the split between those that were left."""
+    sequel: Split | None = None
+    """The split that took over, if this one ended because its sides changed, or only some of them reconnected."""
+    restarted_at: int = 0
+    """When a side got its first successor, or 0 if none has, or if the successors have taken over since."""
 
     @property
     def deaf_side(self) -> set[int]:
@@ -47,11 +49,6 @@ class Split(msgspec.Struct, eq=False):
         if self.lost_from is None:
             return set()
         return self.groups[1 - self.lost_from]
-
-    @property
-    def is_partly_healed(self) -> bool:
-        """Whether some of the sides have reconnected, but others never have."""
-        return self.remainder is not None and (not self.remainder.has_healed or self.remainder.is_partly_healed)
 
     def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
         """Return the indexes of the sides that contain any of these generations."""

@@ -65,6 +65,8 @@ class Successors:
         """
         sides = self.live_sides(split)
         restarted = _restarted(split, sides)
+        if restarted and not split.restarted_at:
+            split.restarted_at = self.clock.time
         everyone = set().union(*sides)
         new = everyone.difference(*split.groups)
         if not new or not all(self._are_cut_off(sides[index], everyone - sides[index]) for index in restarted):
@@ -77,19 +79,24 @@ class Successors:
         started = self._last_start(new)
 
         names = node_ids(sides, self.ids)
-        has_same_names = all(set(names[index]).issubset(split.sides[index]) for index in restarted)
+        has_same_names = all(names[index] == split.sides[index] for index in restarted)
         has_same_shape = len(groups) == len(sides) and self._lost_from(groups, mute_side) == split.lost_from
-        if has_same_names and has_same_shape and started - exited < _LONG_RESTART:
+        is_continuous = exited > split.since and started - exited < _LONG_RESTART
+        if has_same_names and has_same_shape and is_continuous:
+            split.restarted_at = 0
             split.groups = [group | side for group, side in zip(split.groups, sides, strict=True)]
             return None
         split.end_with_one_side(exited)
         return self.sequel(split, groups, max(started, exited), mute_side)
 
-    def are_awaited(self, split: Split) -> bool:
+    def may_still_join(self, split: Split) -> bool:
         """Return whether it's too early to say if a restart has helped (rule 3)."""
         sides = self.live_sides(split)
         patience = self._ten_rounds + pause_threshold(self.timing.interval)  # the evidence takes a few more rounds
-        return any(self.clock.time - self._last_start(sides[index]) < patience for index in _restarted(split, sides))
+        now = self.clock.time
+        if split.restarted_at and now - split.restarted_at > _LONG_RESTART + patience:
+            return False  # or a crash loop would keep the split going without any evidence
+        return any(now - self._last_start(sides[index]) < patience for index in _restarted(split, sides))
 
     def sequel(self, earlier: Split, groups: list[set[int]], since: int, mute_side: int | None = None) -> Split:
         """Return a split between ``groups`` that takes over from an ``earlier`` one."""
@@ -144,17 +151,19 @@ class Successors:
         unreplaced = side_of.keys() - live.keys()
         inherited = {}
         for node, life in live.items():
-            if node in side_of or life.first_seen <= (split.origin or split.since):
+            # A new node that is already on a side still uses up its predecessor, or a scale-up would inherit from it.
+            earliest = split.since if node in side_of else split.origin or split.since
+            if life.first_seen <= earliest:
                 continue
             name = self.ids[node].node_id
-            candidates = [member for member in side_of if self.ids[member].node_id == name]
+            candidates = [member for member in side_of if member != node and self.ids[member].node_id == name]
             if not candidates and (deployment := deployment_of(name)):
                 candidates = [member for member in unreplaced if deployment_of(self.ids[member].node_id) == deployment]
             if candidates:  # they may be on several sides, so take the one that stopped closest to this node's start
                 _, predecessor = min((abs(lives[member].last_rise - life.first_seen), member) for member in candidates)
                 unreplaced.discard(predecessor)
                 inherited[node] = side_of[predecessor]
-        return inherited
+        return {node: index for node, index in inherited.items() if node not in side_of}
 
     def _hears(self, listeners: Set[int], subjects: Set[int]) -> bool:
         """Return whether the last digest of any of the ``listeners`` has a recent heartbeat for any of the subjects."""

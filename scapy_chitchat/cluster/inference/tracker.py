@@ -98,7 +98,7 @@ class Tracker:
         return 1 - wrong / entries if entries else None
 
     def time_of_phi(self, observer: Observer, subject: int, time: int) -> int:
-        """Return the time for which to calculate a phi. A stopped observer's doubts about a survivor don't grow."""
+        """Return the time for which to calculate a phi. A survivor's phi stops rising when the observer stops."""
         slack = _ROUNDS_UNTIL_STOPPED * self.timing.interval
         if not slack or time - observer.last_digest_at <= slack or subject not in self.lives:
             return time

@@ -62,7 +62,7 @@ class Observer:
         self.dropped: dict[int, int] = {}
         """The subjects that have disappeared from its digests, and when each one did."""
         self._missed: dict[int, tuple[int, int]] = {}
-        """By subject, the version at which it stayed although it was sent a higher one, and since when."""
+        """For each subject whose changes aren't arriving, the version that the observer is stuck at, and since when."""
 
     # --- messages that the observer reads ---
 
