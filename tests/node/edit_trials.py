@@ -4,7 +4,8 @@
     python -m tests.node.edit_trials 1 5000           # against a model of a node
     python -m tests.node.edit_trials 1 200 --real     # against real nodes
 
-The nodes only gossip when we tell them to, so a seed always gives the same result.
+The nodes only gossip when we tell them to, so a seed always gives the same result. Each seed also runs a script
+from lease_trials.py, in which time passes.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import traceback
 from contextlib import ExitStack
 
 from scapy_chitchat import ChitchatNode_am, GossipSocket, Membership, SynRecord, decode, encode
+from tests.node.lease_trials import run_lease_trial
 from tests.support.edit_scripts import EditScript
 from tests.support.model_node import ModelNode
 from tests.support.peers import NO_GOSSIP, RunningNodes, running_nodes
@@ -171,7 +173,7 @@ def main() -> int:
     failures = 0
     for seed in seeds:
         try:
-            account = run_trial(seed, real_nodes=options.real)
+            account = run_trial(seed, real_nodes=options.real) or run_lease_trial(seed, real_nodes=options.real)
         except (AssertionError, ValueError):
             account = traceback.format_exc()
         if account:

@@ -4,11 +4,12 @@
 import pytest
 
 from tests.node.edit_trials import run_trial
+from tests.node.lease_trials import run_lease_trial
 
 
-def assert_trials_pass(seeds, **options):
+def assert_trials_pass(seeds, trial=run_trial, **options):
     for seed in seeds:
-        account = run_trial(seed, **options)
+        account = trial(seed, **options)
         assert account is None, f"seed {seed}: {account}"
 
 
@@ -20,3 +21,13 @@ def test_model_nodes_end_up_with_exactly_the_live_keys():
 @pytest.mark.usefixtures("peer")
 def test_real_nodes_end_up_with_exactly_the_live_keys():
     assert_trials_pass(range(60), real_nodes=True)
+
+
+def test_leases_expire_for_good_and_tidying_up_disturbs_no_other_key():
+    assert_trials_pass(range(100), run_lease_trial)
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("peer")
+def test_real_nodes_collect_keys_as_the_model_does():
+    assert_trials_pass(range(10), run_lease_trial, real_nodes=True)

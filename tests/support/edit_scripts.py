@@ -70,8 +70,16 @@ class EditScript:
         actions = ["Set", "Set", "DeleteAfterTtl"]
         if name in self._keys:
             actions += ["Delete", "remove", "remove", "republish"]
-        action = self._rng.choice(actions)
+        self.apply(self._rng.choice(actions), name, style)
 
+    def keep_versions_stable(self) -> None:
+        """Never rebuild keys without their versions. That renumbers them, which counts as an edit and renews leases."""
+        if self._numbering is Numbering.AUTOMATIC:
+            self._styles = [Style.NEW_MEMBER if style is Style.NEW_MEMBER_AND_KEYS else style for style in self._styles]
+
+    def apply(self, action: str, name: str, style: Style | None = None) -> None:
+        """Make one edit. ``action`` is a status, "remove" or "republish"."""
+        style = style or self._rng.choice(self._styles)
         if action == "remove":
             del self._keys[name]
         elif action != "republish":

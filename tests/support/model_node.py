@@ -22,6 +22,8 @@ class Replica:
     last_gc_version: int = 0
     max_version: int = 0
     keys: dict[str, KeyValueOp] = field(default_factory=dict)
+    received_at: dict[str, float] = field(default_factory=dict)
+    """When each key arrived. That is when the grace period of a deleted or expiring one starts."""
 
     def live_keys(self) -> dict[str, tuple[str, str]]:
         """Return the value and status of each key that an application would see."""
@@ -29,11 +31,25 @@ class Replica:
 
 
 class ModelNode:
-    """Behaves like chitchat 0.9 if ``release`` is "0.9", and like the newest release otherwise."""
+    """Behaves like chitchat 0.9 if ``release`` is "0.9", and like the newest release otherwise.
 
-    def __init__(self, release: str) -> None:
+    Its clock stands still until you call ``wait``. It collects deleted and expiring keys after ``grace`` seconds.
+    """
+
+    def __init__(self, release: str, grace: float = 2) -> None:
+        self.grace = grace
+        self.now = 0.0
         self.is_oldest = release == "0.9"
         self.replicas: dict[ChitchatId, Replica] = {}
+
+    def wait(self, seconds: float) -> None:
+        """Let time pass, and collect the keys whose grace period is over."""
+        self.now += seconds
+        for replica in self.replicas.values():
+            for op in list(replica.keys.values()):
+                if op.status != "Set" and replica.received_at[op.key] + self.grace <= self.now:
+                    del replica.keys[op.key]
+                    replica.last_gc_version = max(replica.last_gc_version, op.version)
 
     def digest(self) -> tuple[NodeDigest, ...]:
         return tuple(
@@ -83,6 +99,7 @@ class ModelNode:
             is_collected = op.status != "Set" and op.version <= replica.last_gc_version
             if op.version > replica.max_version and not is_collected:
                 replica.keys[op.key] = op
+                replica.received_at[op.key] = self.now
                 replica.max_version = op.version
         if not self.is_oldest or (is_reset and not key_values):
             replica.max_version = max([replica.max_version, *versions])
