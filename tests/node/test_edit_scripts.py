@@ -24,7 +24,7 @@ def test_real_nodes_end_up_with_exactly_the_live_keys():
 
 
 def test_leases_expire_for_good_and_tidying_up_disturbs_no_other_key():
-    assert_trials_pass(range(100), run_lease_trial)
+    assert_trials_pass([*range(100), 1246, 1417], run_lease_trial)
 
 
 @pytest.mark.long

@@ -5,7 +5,10 @@ import gc
 from copy import copy, deepcopy
 
 import pytest
+from scapy.layers.inet import UDP
+from scapy.layers.inet6 import IPv6
 
+from scapy_chitchat import ChitchatNode_am, decode, encode
 from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.wire.protocol import MAX_U64
@@ -330,6 +333,25 @@ def test_node_does_not_get_a_removed_key_back_from_a_peer(release):
     assert gossip(node, cluster) == {"a": "1"}
 
 
+def test_node_ends_up_with_the_members_own_versions_if_we_chose_them_all():
+    member = member_with({"a": "1", "b": "2"})
+    cluster, node = announced(member)
+    del member.keys[1]
+    gossip(node, cluster)
+    assert node.replicas[MEMBER_ID].keys["a"].version == member.keys[0].version == 4
+    cluster.members = [member_with([*member.keys, KeyValue("c", "3", version=4)])]
+    assert gossip(node, cluster) == {"a": "1", "c": "3"}
+
+
+def test_lowering_max_version_does_not_hide_a_resent_key():
+    member = member_with([KeyValue("a", "1", version=1), KeyValue("b", "2", version=6)])
+    cluster, node = announced(member)
+    del member.keys[1]
+    gossip(node, cluster)
+    member.max_version = 7
+    assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
+
+
 # --- limits ---
 
 
@@ -375,3 +397,20 @@ def test_edits_are_delivered_after_a_large_cluster_was_taken_out_for_a_while():
     members[-1].keys[0].value = "new"
     cluster.members = members
     assert gossip(node, cluster) == {"a": "new"}
+
+
+# --- identities ---
+
+
+@pytest.mark.parametrize("spelling", ["[::1]:7280", "[0:0:0:0:0:0:0:1]:7280"])
+def test_member_that_is_listed_twice_is_sent_once_and_not_again(spelling):
+    members = [Member("n", "[::1]:7280", key_values={"k": "first"}), Member("n", spelling, key_values={"k": "last"})]
+    cluster = Membership("c", members)
+    answer = decode(encode(cluster.answer(Syn(cluster_id="c"))))
+    assert (len(answer.digest), [op.value for op in answer.delta[1:]]) == (1, ["last"])
+    assert cluster.answer(Syn(cluster_id="c", digest=answer.digest)).delta == ()
+
+
+def test_sniffing_machine_answers_for_an_address_that_is_written_out_in_full():
+    machine = ChitchatNode_am(cluster=Membership("c", [Member("n", "[0:0:0:0:0:0:0:1]:7280")]))
+    assert machine.is_request(IPv6(src="::1", dst="::1") / UDP(sport=9000, dport=7280) / encode(Syn(cluster_id="c")))

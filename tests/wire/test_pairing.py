@@ -2,6 +2,7 @@
 """Tests which request Scapy's ``sr()`` pairs a response with. A fake socket stands in for the network."""
 
 import random
+import time
 from contextlib import closing
 from itertools import permutations
 from unittest.mock import Mock
@@ -33,6 +34,10 @@ def syn_ack(**header):
     return Chitchat(**header) / ChitchatSynAck(digest=[NodeDigest(node_id="the node")])
 
 
+LONG_AGO = 1
+"""A frame with this time was already waiting in the socket when ``sr()`` was called."""
+
+
 class FakeLoopback(ObjectPipe):
     """A socket that receives everything it sends, followed by ``responses`` once the last request is out."""
 
@@ -42,9 +47,13 @@ class FakeLoopback(ObjectPipe):
 
     def send(self, packet):
         self.requests_left -= 1
+        packet.sent_time = time.time()
         received = [packet] if self.requests_left else [packet, *self.responses]
         for frame in received:
-            super().send(type(frame)(bytes(frame)))
+            arrived = type(frame)(bytes(frame))
+            if frame.time == LONG_AGO:
+                arrived.time = LONG_AGO
+            super().send(arrived)
 
 
 def run_sr(request_frames, response_frames, ip=IPV4):
@@ -232,6 +241,21 @@ def test_request_made_of_several_raw_layers_is_answered_through_a_port_mapping()
     message = Raw(bytes(syn(0))[:4]) / Raw(bytes(syn(0))[4:])
     responses = [to_port(NODE_PORT, message), from_node(syn_ack())]
     assert run_sr([to_port(MAPPED_PORT, message)], responses) == [(0, bytes(syn_ack()))]
+
+
+@pytest.mark.parametrize(
+    ("is_earlier", "sees_our_copy", "sees_asked_port", "is_paired"),
+    [(True, True, False, True), (False, True, False, False), (True, False, False, False), (True, True, True, False)],
+)
+def test_request_from_before_the_call_is_only_forgiven_behind_a_proven_mapping(
+    is_earlier, sees_our_copy, sees_asked_port, is_paired
+):
+    other = to_port(NODE_PORT, syn(0, cluster_id="other"))
+    if is_earlier:
+        other.time = LONG_AGO
+    request = to_port(7282 if sees_asked_port else MAPPED_PORT, syn(0))  # we only overhear ports that are bound
+    copies = [to_port(NODE_PORT, syn(0))] if sees_our_copy else []
+    assert bool(run_sr([request], [other, *copies, from_node(syn_ack())])) == is_paired
 
 
 def test_overheard_request_is_forgotten_when_sr_returns():
