@@ -240,3 +240,10 @@ def test_syn_with_a_dns_querys_question_count_is_still_found_on_any_port(syn):
     assert data[4:6] == b"\0\1"
     messages, _ = read(udp_packet(data, 41234, 53))
     assert messages == [data]
+
+
+@pytest.mark.parametrize("generation", [1, 256])
+def test_syn_that_differs_from_a_dns_query_in_only_one_byte_is_found_on_any_port(generation):
+    data = encode(Syn(0, digest=(NodeDigest("", generation, "127.0.0.1:1", 1, 0, 0),) * 256))
+    messages, _ = read(udp_packet(data, 41234, 53))
+    assert messages == [data]

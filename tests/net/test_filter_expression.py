@@ -169,3 +169,8 @@ def test_alternative_that_keeps_fragments_changes_nothing(alternative):
 def test_fragment_test_is_refused_wherever_it_would_matter(text):
     with pytest.raises(ValueError, match=r"not supported|unexpected"):
         Expression(text)
+
+
+def test_fragment_alternative_is_accepted_after_a_negation_has_ended():
+    expression, plain = Expression("not port 53 or ip6 proto 44"), Expression("not port 53")
+    assert [expression.matches(*flow) for flow in FLOWS] == [plain.matches(*flow) for flow in FLOWS]

@@ -38,7 +38,7 @@ def test_unpickled_rewriting_keeps_its_loopback_addresses():
     assert rewriting.address("10.0.0.1:7280") == "127.1.0.2:7280"
 
 
-@pytest.mark.parametrize("release", ["1.3.0", "1.4.0"])
+@pytest.mark.parametrize("release", ["1.3.0", "1.4.0", "1.5.0"])
 def test_unpickled_membership_is_complete_and_delivers_edits(release):
     cluster = unpickle(f"membership-{release}")
     assert cluster == Membership("c", [Member("n", "127.0.0.1:7280", key_values={"a": "1", "b": "2"})])
