@@ -2,10 +2,11 @@
 """Chooses the versions of one simulated member. Read versions.py first, which explains the terms.
 
 1. A new or edited key gets the next version, unless the user gave it an unused one, which may be stale on purpose. In a
-   member that is edited in place, ``max_version`` and everything up to ``last_gc_version`` count as used.
+   member that is edited in place, the announced ``max_version`` and anything up to ``last_gc_version`` are replaced
+   too.
 2. A script that counts its own versions doesn't know which ones we have *taken* for resets and resent keys. If it gives
    one of them to a key, we resend that key.
-3. The member never falls back behind a taken version, even if it's rebuilt, because some nodes may not have it yet.
+3. The member never drops below a taken version, even if it's rebuilt, because some nodes may not have it yet.
 4. A reset's ``last_gc_version`` stays *hidden* from the user's member while a lease there has that version or a lower
    one. Otherwise, the lease would be discarded in a copy or a new generation of the member.
 """
@@ -26,15 +27,16 @@ SentKey: TypeAlias = "KeyValue | KeyValueOp"
 
 
 class Numbering:
-    """Hands out versions. This is the only class that writes them into the user's objects."""
+    """Hands out versions during an answer, and writes them into the user's objects."""
 
     def __init__(self, member: Member, used: set[int], taken: set[int]) -> None:
         self.member = member
         self.used = used
         """Every version that one of the user's keys has had."""
         self.taken = taken
+        """Every version that we have spent on a reset or a resent key."""
         self._resent: dict[int, int] = {}
-        """The version that we send for each resent key, by its own version."""
+        """The version that we send for each resent key, keyed by the version in the user's object."""
 
         # The highest versions that any node can have.
         self.announced_key = max(used, default=0)
@@ -43,7 +45,7 @@ class Numbering:
         self._floor_max = self._floor_gc = 0  # rule 3
         self._hidden_gc = 0  # rule 4
         self._latest = 0
-        """Between ``begin_edits`` and ``finish_edits``, the version before the next one."""
+        """Between ``begin_edits`` and ``finish_edits``, the highest version so far."""
 
     @property
     def gc_version(self) -> int:
@@ -131,7 +133,7 @@ class Numbering:
             self._take(version)
 
     def write_back(self, resent: KeyValue) -> None:
-        """Give the user's object the version of a resent key, unless the user has chosen any of the keys' versions."""
+        """Give a resent key's version to our copy and to the user's object, unless the user chose any versions."""
         keys = list(self.member.keys)
         if resent.version in self._resent and resent in keys and all(map(_is_ours, keys)):
             original = keys[keys.index(resent)]

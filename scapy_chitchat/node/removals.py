@@ -1,23 +1,25 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides how nodes learn that a key is gone from a simulated member's list. Read versions.py first.
 
-The protocol can only mark a key as deleted, so a removal has to travel in another way. These rules continue from those
-in numbering.py. Of the first three, the first that fits applies:
+The protocol can only mark a key as deleted, so nodes have to learn about a removal some other way. A lease counts as
+*running* until a node's digest shows that it has expired. The rules continue from those in numbering.py, and we apply
+the first of these three that matches:
 
 5. Nothing happens if we never sent a value for the key, or if it's a tombstone or a lease that ``last_gc_version``
    covers, which is normal garbage collection.
 6. If only tombstones and expired leases are gone, and a reset would renew a running lease or briefly hide the keys of a
-   large member, they *linger*: nodes keep getting a tombstone with the same version.
-7. Nodes reset. That takes the next version as ``last_gc_version``, unless the user has raised it above all announced
-   versions.
+   large member, the removed keys *linger*: nodes keep getting a tombstone with the same version.
+7. Otherwise, we make nodes reset. That takes the next version as ``last_gc_version``, unless the user has raised it
+   above all announced versions.
 
 A reset has some side effects to make up for:
 
-8. Nodes would discard the running leases, so we resend them, oldest first.
-9. If we once sent a key that is newer than all those that a node now keeps, the node could get a removed key back from
-   a peer. So we resend the newest remaining key, and write its version back if we chose all of the member's versions.
-10. If the user later raises ``last_gc_version`` to exactly that key's version, we keep announcing the reset's. Nodes
-    have no further values to drop, and chitchat 0.9 would lose keys.
+8. Nodes would discard the leases, so we resend the running ones, oldest first. The expired ones are left out.
+9. A node that has reset is at the version of the newest key that it kept. If we once sent a newer key, a peer that
+   hasn't reset yet looks more up to date, and could hand a removed key back. So we resend the newest remaining key,
+   even if it's a tombstone, and write its version back if we chose all of the member's versions.
+10. A script may later collect garbage by raising ``last_gc_version`` to that key's version. Unless there were leases,
+    nodes have nothing more to drop, and chitchat 0.9 would lose keys. So we keep announcing the reset's version.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ class Removals:
         self._collectable.update(key.version for key in keys if key.status != "Set")
 
     def note_digest(self, entry: NodeDigest) -> None:
-        """Learn which leases have expired. A node that collects a key raises its ``last_gc_version`` to that key's."""
+        """Learn which leases have expired. A node that collects a key takes its version as ``last_gc_version``."""
         if entry.last_gc_version > self._numbering.announced_gc and entry.last_gc_version in self._collectable:
             self._expired_up_to = max(self._expired_up_to, entry.last_gc_version)
 
@@ -72,7 +74,7 @@ class Removals:
         return [key for key in (*keys, *self._lingering) if key.status != "DeleteAfterTtl" or key.version > discarded]
 
     def deliver(self, before: Sequence[SentKey], keys: list[KeyValue]) -> None:
-        """Apply rules 5 to 7 to whatever was sent ``before``, but is no longer among the ``keys``."""
+        """Apply the rules to whatever was sent ``before``, but is no longer among the ``keys``."""
         gone = self._had_value - {key.key for key in keys}
 
         def needs_delivery(key: SentKey) -> bool:
@@ -120,11 +122,12 @@ class Removals:
         return key.status == "DeleteAfterTtl" and sent_version <= self._expired_up_to
 
     def _is_collected(self, key: SentKey) -> bool:
-        version = self._numbering.gc_version
-        if key.status == "Set" or key.version > version:
+        gc_version = self._numbering.gc_version
+        if key.status == "Set" or key.version > gc_version:
             return False
         # A script that picks a taken version wants nodes to reset, and doesn't know that they are already past it.
-        return key.status == "Delete" or version in self._numbering.used or version not in self._numbering.taken
+        wants_reset = gc_version in self._numbering.taken and gc_version not in self._numbering.used
+        return key.status == "Delete" or not wants_reset
 
 
 def _size(keys: list[KeyValue]) -> int:
