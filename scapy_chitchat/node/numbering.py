@@ -37,6 +37,8 @@ class Numbering:
         """Every version that we have spent on a reset or a resent key."""
         self._resent: dict[int, int] = {}
         """The version that we send for each resent key, keyed by the version in the user's object."""
+        self._written_back: dict[int, int] = {}
+        """The reverse, for the keys whose objects show the version that we send (rule 9 in removals.py)."""
 
         # The highest versions that any node can have.
         self.announced_key = max(used, default=0)
@@ -65,9 +67,15 @@ class Numbering:
             member.last_gc_version = max(member.last_gc_version, self._floor_gc)
             member.max_version = max(member.max_version, self._floor_max)
 
-    def begin_edits(self, keys: list[KeyValue]) -> None:
-        """Make the next version higher than any that nodes or the user have."""
-        self._latest = max(self.announced_max, self.member.max_version, *(key.version for key in keys))
+    def begin_edits(self, originals: list[KeyValue], previous: list[KeyValue]) -> None:
+        """Prepare to number the user's keys. ``previous`` has our copies from the last answer."""
+        # Undo each write-back for now, because the script may be about to use that version itself.
+        for key in previous:
+            if own_version := self._written_back.get(key.version):
+                if key in originals:
+                    _renumber(originals[originals.index(key)], own_version)
+                key.version = own_version
+        self._latest = max(self.announced_max, self.member.max_version, *(key.version for key in originals))
 
     def number(self, edited: KeyValue, *, is_rebuilt: bool) -> KeyValue:
         """Apply rules 1 and 2 to a new or edited key, and return a copy of it."""
@@ -86,8 +94,8 @@ class Numbering:
         self.used.add(key.version)
         return key
 
-    def finish_edits(self, keys: list[KeyValue]) -> list[SentKey]:
-        """Return the keys as we send them, and bring the member's own versions up to date."""
+    def finish_edits(self, originals: list[KeyValue], keys: list[KeyValue]) -> list[SentKey]:
+        """Return our copies of the ``keys`` as we send them, and bring the user's versions up to date."""
         if self._hidden_gc and all(key.version > self._hidden_gc for key in keys if key.status == "DeleteAfterTtl"):
             self._set_gc_version(self.gc_version)
             self._hidden_gc = 0
@@ -96,10 +104,12 @@ class Numbering:
         self._resent = {key.version: version for version, key in sent.items() if version != key.version}
         self.member.max_version = max([self.member.max_version, *sent])
         self.announced_key = max([self.announced_key, *sent])
-        return [
+        as_sent = [
             key if version == key.version else KeyValueOp(key.key, key.value, version, key.status)
             for version, key in sent.items()
         ]
+        self._redo_write_backs(originals, keys)
+        return as_sent
 
     def note_announced(self, gc_version: int, max_version: int) -> None:
         """Record the versions in an answer."""
@@ -113,7 +123,7 @@ class Numbering:
         version = max(self._latest, self.announced_gc) + 1
         if not self._is_available(version + lease_count):
             return False
-        if lease_count:  # rule 4
+        if any(key.status == "DeleteAfterTtl" for key in self.member.keys):  # rule 4, even if they have expired
             self._hidden_gc = version
             self._floor_gc = self.member.last_gc_version
         else:
@@ -133,13 +143,9 @@ class Numbering:
             self._take(version)
 
     def write_back(self, resent: KeyValue) -> None:
-        """Give a resent key's version to our copy and to the user's object, unless the user chose any versions."""
-        keys = list(self.member.keys)
-        if resent.version in self._resent and resent in keys and all(map(_is_ours, keys)):
-            original = keys[keys.index(resent)]
-            resent.version = self._resent.pop(resent.version)
-            _renumber(original, resent.version)
-            self.used.add(resent.version)
+        """Have ``finish_edits`` show a resent key's version in the user's object too."""
+        if resent.version in self._resent:
+            self._written_back[self._resent[resent.version]] = resent.version
 
     def keep_announcing(self, version: int) -> None:
         """Apply rule 3 to a version that is no longer in the user's list."""
@@ -147,6 +153,18 @@ class Numbering:
         self.member.max_version = max(self.member.max_version, self._floor_max)
 
     # --- helpers ---
+
+    def _redo_write_backs(self, originals: list[KeyValue], keys: list[KeyValue]) -> None:
+        """Write back the versions that are still current, unless the user has chosen any of the keys' versions."""
+        wanted, self._written_back = self._written_back, {}
+        if not wanted or not all(map(_is_ours, originals)):
+            return
+        for original, key in zip(originals, keys, strict=True):
+            version = self.sent_version(key)
+            if wanted.get(version) == key.version:
+                self._written_back[version] = key.version
+                key.version = version
+                _renumber(original, version)
 
     def _is_outdated(self, version: int, *, is_ours: bool, is_rebuilt: bool) -> bool:
         """Return whether nodes are past a version that no key has had, and the user didn't mean it to be stale."""

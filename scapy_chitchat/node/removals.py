@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 
 _LARGE_MEMBER = MAX_DATAGRAM // 2
 """A member with more bytes of keys than this may not fit in one answer, next to the digest and the other members."""
+_MIN_LINGERING = 100
+"""How many tombstones we keep for nodes that have been away, even after another node has collected them."""
 _KEY_OVERHEAD = 14
 """The bytes that a key takes up in a message, apart from its name and value."""
 
@@ -67,11 +69,12 @@ class Removals:
         version = self._numbering.gc_version
         return self._gc_substitutes.get(version, version)
 
-    def keys_for_node(self, keys: Sequence[SentKey]) -> list[SentKey]:
-        """Add the lingering tombstones, and leave out the expired leases that a node would discard anyway."""
-        # If such leases fill a datagram, chitchat 0.9 keeps asking for them, and never gets the other keys.
-        discarded = min(self.gc_version_to_send(), self._expired_up_to)
-        return [key for key in (*keys, *self._lingering) if key.status != "DeleteAfterTtl" or key.version > discarded]
+    def keys_for_node(self, keys: Sequence[SentKey], its_gc_version: int) -> list[SentKey]:
+        """Add the lingering tombstones. Leave out those, and the expired leases, that the node would discard anyway."""
+        # If such keys fill a datagram, chitchat 0.9 keeps asking for them, and never gets the others.
+        discarded = max(self.gc_version_to_send(), its_gc_version)
+        useful = (key for key in keys if key.version > discarded or not self._has_expired(key, key.version))
+        return [*useful, *(key for key in self._lingering if key.version > discarded)]
 
     def deliver(self, before: Sequence[SentKey], keys: list[KeyValue]) -> None:
         """Apply the rules to whatever was sent ``before``, but is no longer among the ``keys``."""
@@ -89,7 +92,9 @@ class Removals:
                 self._numbering.keep_announcing(max(key.version for key in removed))
             else:
                 self._reset(unexpired)
-        self._lingering = list(filter(needs_delivery, self._lingering))
+        lingering = list(filter(needs_delivery, self._lingering))
+        older, recent = lingering[:-_MIN_LINGERING], lingering[-_MIN_LINGERING:]
+        self._lingering = [key for key in older if key.version > self._expired_up_to] + recent
 
     def _reset(self, unexpired: list[KeyValue]) -> None:
         """Apply rules 7 to 9."""

@@ -44,10 +44,12 @@ RULES = {
     "7: the user's own reset is enough": ("a b", "-b gc=5", "5/3 a1", None),
     "8: a running lease is resent": ("a~ b c", "-b", "4/5 c3 a5~", "0/5 a1~ c3"),
     "8: even one at last_gc_version": ("a b", "-a c5~ gc=5", "5/6 b2 c6~", "5/6 b2 c5~"),
-    "8: an expired lease is not": ("a~ b c", "expired=1, -b", "4/4 c3", "4/4 a1~ c3"),
+    "8: an expired lease is not": ("a~ b c", "expired=1, -b", "4/4 c3", "0/4 a1~ c3"),
     "8: a plain key's version proves no expiry": ("a~ b c", "expired=2, -b", "4/5 c3 a5~", "0/5 a1~ c3"),
     "9: the newest key is resent": ("a1 b2 c3", "-c", "4/5 a1 b5", "4/5 a1 b2"),
     "9: and renumbered if we chose every version": ("a b c", "-c", "4/5 a1 b5", None),
+    "9: which lasts through other edits": ("a b c", "-c, d", "4/6 a1 b5 d6", None),
+    "9: until the user chooses a version": ("a b c", "-c, d4, e5", "4/7 a1 b5 d6 e7", "4/7 a1 b2 d4 e5"),
     "10: collecting up to a resent key isn't announced": ("a b", "-b, gc=4", "3/4 a4", "4/4 a4"),
 }
 

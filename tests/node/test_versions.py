@@ -10,7 +10,7 @@ from scapy.layers.inet6 import IPv6
 
 from scapy_chitchat import ChitchatNode_am, decode, encode
 from scapy_chitchat.node.members import KeyValue, Member, Membership
-from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.classes import NodeDigest, Syn
 from scapy_chitchat.wire.protocol import MAX_U64
 from tests.support.call_counts import count_calls
 from tests.support.model_node import ModelNode
@@ -350,6 +350,39 @@ def test_lowering_max_version_does_not_hide_a_resent_key():
     gossip(node, cluster)
     member.max_version = 7
     assert cluster.answer(Syn(cluster_id="c")).digest[0].max_version == 8
+
+
+def test_rebuilding_from_the_same_dict_after_a_removal_sends_nothing():
+    cluster, node = announced(member_with({"a": "1", "b": "2"}))
+    cluster.members = [member_with({"a": "1"})]
+    gossip(node, cluster)
+    cluster.members = [member_with({"a": "1"})]
+    assert cluster.answer(Syn(cluster_id="c", digest=node.digest())).delta == ()
+
+
+def test_tombstones_that_nodes_have_collected_are_neither_resent_nor_kept_forever():
+    member = member_with({"large": "x" * 40_000})
+    cluster, node = announced(member)
+    for number in range(150):
+        member.keys.append(KeyValue(str(number), ""))
+        gossip(node, cluster)
+        member.keys[-1].status = "Delete"
+        gossip(node, cluster)
+        node.wait(node.grace)
+        member.keys.pop()
+
+    def tombstones_for(last_gc_version):
+        digest = (NodeDigest(*MEMBER_ID, 1, last_gc_version, 1),)
+        return sum(
+            getattr(op, "status", "") == "Delete" for op in cluster.answer(Syn(cluster_id="c", digest=digest)).delta
+        )
+
+    assert (tombstones_for(0), tombstones_for(member.max_version)) == (100, 0)
+
+
+def test_digest_entry_of_an_unrelated_node_does_not_need_a_valid_address():
+    syn = Syn(cluster_id="c", digest=(NodeDigest("other", 1, "localhost:1", 1, 0, 0),))
+    assert Membership("c", [member_with({"a": "1"})]).answer(syn).delta[1].key == "a"
 
 
 # --- limits ---
