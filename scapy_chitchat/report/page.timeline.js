@@ -86,6 +86,8 @@ const timelineLayout = (() => {
         named.push(...Object.keys(bar.totals).filter((fault) => text.includes(fault)));
         unlabelled = null;
         if (bar.look !== "routine") previousLabelAt = left + 1;
+        // A restart in the middle of a fault didn't cure it, so the next bar mustn't give it the credit.
+        if (bar.is_trouble) previousLabelAt = Math.max(previousLabelAt, right - 1);
       } else if (bar.is_trouble) {
         unlabelled = bar;
       }
