@@ -7,8 +7,8 @@ import sys
 import pytest
 import typer
 
-from scapy_chitchat.cli import typer_app
-from scapy_chitchat.cli.typer_speedup import skip_conversion
+from scapy_chitchat.cli import typer_internals
+from scapy_chitchat.cli.typer_internals import skip_conversion
 from tests.support import PCAPS
 from tests.support.commands import run
 
@@ -22,7 +22,7 @@ def test_command_does_not_import_pydantic(command):
     assert "cluster" in result.stdout
     imported = {line.rpartition("|")[2].strip() for line in result.stderr.splitlines()}
     assert "typer" in imported
-    assert "pydantic" not in imported, f"commands start slowly with typer {typer.__version__}: update typer_speedup.py"
+    assert "pydantic" not in imported, f"typer {typer.__version__} starts slowly: update typer_internals.py"
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_command_does_not_import_pydantic(command):
 def test_command_gives_the_same_result_without_the_speedup(arguments, monkeypatch):
     with_speedup = run(*arguments)
     assert "Syn" in with_speedup.stdout or with_speedup.returncode == 2
-    monkeypatch.setattr(typer_app, "skip_conversion", lambda parameter: None)
+    monkeypatch.setattr(typer_internals, "skip_conversion", lambda parameter: None)
     assert run(*arguments) == with_speedup
 
 
