@@ -9,7 +9,8 @@ a list, and after an edit that it does notice, it still sends the old length of 
 they always build from their current values. Most of this package exists to keep two promises anyway:
 
 - An unedited packet builds to exactly the bytes that it was dissected from, even if they are malformed.
-- An edit either reaches the wire or raises UnbuildableError. It is never ignored.
+- An edit to a field either reaches the wire or raises UnbuildableError. As anywhere in Scapy, you have to set the field
+  of a list's item on that item, because ``packet.value = ...`` doesn't look inside lists.
 
 Terms
 -----
