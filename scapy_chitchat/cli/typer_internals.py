@@ -11,8 +11,8 @@
     The classes and attributes of usage errors      Usage errors give less advice.
     standalone_mode                                 Typer prints usage errors itself, in a box.
 
-If a method that we override is renamed, ours is simply never called. Put any other use under ``_if_possible``, and add
-the name to tests/cli/test_renamed_internals.py.
+We do need the public classes of ``typer.core``, whose methods we override. If one of those methods is renamed, ours is
+simply never called. Put any other use under ``_if_possible``, and add the name to tests/cli/test_renamed_internals.py.
 """
 
 from __future__ import annotations
@@ -123,7 +123,7 @@ class _TidyHelp:
             skip_conversion(parameter)
             with _if_possible:
                 if not isinstance(parameter, TyperOption):
-                    parameter.display_type_rich = lambda ctx: None
+                    parameter.display_type_rich = lambda *_, **__: None
                 elif parameter.is_flag or parameter.count:
                     parameter.metavar = ""
         return list(parameters)
@@ -195,5 +195,8 @@ def invoke(app: typer.Typer, arguments: list[str]) -> int:
     accepted = inspect.signature(getattr(Program, "main", app)).parameters
     try:
         return app(arguments, **{name: value for name, value in wanted.items() if name in accepted}) or 0
-    except typer.BadParameter.__bases__ as error:  # type: ignore[misc]  # typer doesn't export their base class
-        raise UsageError(error) from None
+    except Exception as error:
+        # Typer doesn't export the base class of its usage errors, so we have two ways to recognize one.
+        if hasattr(error, "format_message") or isinstance(error, typer.BadParameter.__bases__):
+            raise UsageError(error) from None
+        raise

@@ -67,15 +67,18 @@ class Numbering:
             member.last_gc_version = max(member.last_gc_version, self._floor_gc)
             member.max_version = max(member.max_version, self._floor_max)
 
-    def begin_edits(self, originals: list[KeyValue], previous: list[KeyValue]) -> None:
-        """Prepare to number the user's keys. ``previous`` has our copies from the last answer."""
-        # Undo each write-back for now, because the script may be about to use that version itself.
-        for key in previous:
-            if own_version := self._written_back.get(key.version):
-                if key in originals:
-                    _renumber(originals[originals.index(key)], own_version)
-                key.version = own_version
-        self._latest = max(self.announced_max, self.member.max_version, *(key.version for key in originals))
+    def begin_edits(self, originals: list[KeyValue], previous: list[KeyValue]) -> list[KeyValue]:
+        """Return the user's keys as if we had written nothing back, since the script may be using those versions too.
+
+        ``previous`` has our copies from the last answer. We only change those, as another thread may read the user's.
+        """
+        keys = list(originals)
+        for ours in previous:
+            if own_version := self._written_back.get(ours.version):
+                keys = [ours if key == ours else key for key in keys]
+                ours.version = own_version
+        self._latest = max(self.announced_max, self.member.max_version, *(key.version for key in keys))
+        return keys
 
     def number(self, edited: KeyValue, *, is_rebuilt: bool) -> KeyValue:
         """Apply rules 1 and 2 to a new or edited key, and return a copy of it."""
@@ -157,14 +160,17 @@ class Numbering:
     def _redo_write_backs(self, originals: list[KeyValue], keys: list[KeyValue]) -> None:
         """Write back the versions that are still current, unless the user has chosen any of the keys' versions."""
         wanted, self._written_back = self._written_back, {}
-        if not wanted or not all(map(_is_ours, originals)):
+        if not wanted:
             return
+        are_all_ours = all(map(_is_ours, originals))
         for original, key in zip(originals, keys, strict=True):
             version = self.sent_version(key)
-            if wanted.get(version) == key.version:
+            if are_all_ours and wanted.get(version) == key.version:
                 self._written_back[version] = key.version
                 key.version = version
                 _renumber(original, version)
+            elif wanted.get(original.version) == key.version:
+                _renumber(original, key.version)  # the write-back is over
 
     def _is_outdated(self, version: int, *, is_ours: bool, is_rebuilt: bool) -> bool:
         """Return whether nodes are past a version that no key has had, and the user didn't mean it to be stale."""

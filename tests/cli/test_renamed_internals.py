@@ -18,7 +18,7 @@ from tests.support.commands import COMMAND
 TYPER_INTERNALS = """
     get_runtime_param coerce multiple nargs parse_args get_params is_flag display_type_rich format_help get_help_option
     list_commands make_parser opts format_message option_name NoSuchOption MissingParameter NoArgsIsHelpError
-    standalone_mode command_path info_name
+    standalone_mode command_path info_name ctx
 """
 
 COMMANDS_WORK = """

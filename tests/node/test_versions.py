@@ -385,6 +385,26 @@ def test_digest_entry_of_an_unrelated_node_does_not_need_a_valid_address():
     assert Membership("c", [member_with({"a": "1"})]).answer(syn).delta[1].key == "a"
 
 
+def test_written_back_version_does_not_flicker_while_another_key_is_edited():
+    versions = set()
+
+    class Watched(KeyValue):
+        def __setattr__(self, name, value):
+            super().__setattr__(name, value)
+            if self is watched:
+                versions.add(self.version)
+
+    watched = Watched("a", "")
+    member = member_with([watched, KeyValue("b", "")])
+    cluster, node = announced(member)
+    del member.keys[1]
+    gossip(node, cluster)
+    versions.clear()
+    member.keys.append(KeyValue("c", ""))
+    gossip(node, cluster)
+    assert versions <= {4}
+
+
 # --- limits ---
 
 
