@@ -12,6 +12,8 @@ from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
 from tests.support.member_views import RESTARTS_THEN_DEATH_PCAP
+from tests.support.trust.reactions import ReactionStory, seed_of
+from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.waiting import wait_until, wait_until_equal
 
 pytestmark = pytest.mark.long
@@ -191,3 +193,14 @@ def test_content_security_policy_blocks_injected_scripts_and_fetch(browser, tmp_
         assert tab.page.evaluate("url => fetch(url).then(() => 'sent', () => 'blocked')", url) == "blocked"
         assert tab.requests == []
         assert "Content Security Policy" in "\n".join(tab.errors)
+
+
+@pytest.mark.usefixtures("peer")
+def test_chart_does_not_credit_a_restart_with_a_cure_that_came_later(browser, tmp_path):
+    simulation = Simulation(ReactionStory(seed_of("unplugged", "restart", "later")))
+    capture = write_simulated_capture(tmp_path / "network.pcap", simulation.captured())
+    output_of("report", capture, "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html") as tab:
+        labels = tab.page.locator("[data-chart=members] .plot").text_content()
+    assert "cut off (side B)" in labels
+    assert "◂ restarted" not in labels
