@@ -258,6 +258,21 @@ def test_request_from_before_the_call_is_only_forgiven_behind_a_proven_mapping(
     assert bool(run_sr([request], [other, *copies, from_node(syn_ack())])) == is_paired
 
 
+def test_request_during_the_call_is_not_forgiven_because_ours_was_sent_again(monkeypatch):
+    """Scapy overwrites ``sent_time`` each time that it sends the same packet object."""
+    request, receive = to_port(MAPPED_PORT, syn(0)), FakeLoopback.recv
+
+    def receive_and_resend(socket, *arguments):
+        frame = receive(socket, *arguments)
+        frame.time = time.time() + 10
+        request.sent_time = frame.time + 10
+        return frame
+
+    monkeypatch.setattr(FakeLoopback, "recv", receive_and_resend)
+    overheard = [to_port(NODE_PORT, syn(0, cluster_id="other")), to_port(NODE_PORT, syn(0))]
+    assert run_sr([request], [*overheard, from_node(syn_ack())]) == []
+
+
 def test_overheard_request_is_forgotten_when_sr_returns():
     request, response = to_port(MAPPED_PORT, syn(0)), from_node(syn_ack())
     assert run_sr([request], [to_port(NODE_PORT, syn(0, cluster_id="foreign")), response]) == []
