@@ -261,11 +261,12 @@ def test_request_from_before_the_call_is_only_forgiven_behind_a_proven_mapping(
 def test_request_during_the_call_is_not_forgiven_because_ours_was_sent_again(monkeypatch):
     """Scapy overwrites ``sent_time`` each time that it sends the same packet object."""
     request, receive = to_port(MAPPED_PORT, syn(0)), FakeLoopback.recv
+    start, seconds = time.time(), iter(range(100, 1000, 100))
 
     def receive_and_resend(socket, *arguments):
         frame = receive(socket, *arguments)
-        frame.time = time.time() + 10
-        request.sent_time = frame.time + 10
+        frame.time = start + next(seconds)
+        request.sent_time = start + 250  # after the other request, and before our own copy
         return frame
 
     monkeypatch.setattr(FakeLoopback, "recv", receive_and_resend)
