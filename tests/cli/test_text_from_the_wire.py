@@ -108,7 +108,11 @@ def replay(capture, options, request):
     request.getfixturevalue("private_network")
     pace = [] if "--asap" in options else ["--speed", 20]
     with udp_server(answer) as (host, port):
-        return printed("replay", "--to", f"{host}:{port}", "--until", "+1.1", *pace, *options, capture)
+        target = ["--to", f"{host}:{port}"]
+        if "--keep-headers" in options:  # it only applies to injected packets, which go to their captured addresses
+            addresses = {address for sent in read_messages(capture) for address in (sent.source, sent.destination)}
+            target = ["-i", "lo", *(f"--map-addr={old}={host}:{port}" for old in addresses)]
+        return printed("replay", *target, "--until", "+1.1", *pace, *options, capture)
 
 
 def watch(capture, options, request):
