@@ -258,6 +258,30 @@ def test_request_from_before_the_call_is_only_forgiven_behind_a_proven_mapping(
     assert bool(run_sr([request], [other, *copies, from_node(syn_ack())])) == is_paired
 
 
+def earlier_request(ip=IPV4):
+    frame = to_port(NODE_PORT, syn(0, cluster_id="earlier"), ip)
+    frame.time = LONG_AGO
+    return frame
+
+
+@pytest.mark.parametrize(("hung_cluster_id", "answered"), [("c", []), ("another", [1])])
+def test_hung_node_does_not_get_the_response_of_a_mapped_one_after_an_earlier_request(hung_cluster_id, answered):
+    """If both nodes got the same Syn, we can't tell which of the two was redirected."""
+    message = syn(0, cluster_id="c")
+    requests = [to_port(MAPPED_PORT + 1, syn(0, cluster_id=hung_cluster_id)), to_port(MAPPED_PORT, message)]
+    pairs = run_sr(requests, [earlier_request(), to_port(NODE_PORT, message), from_node(syn_ack())])
+    assert [index for index, _ in pairs] == answered
+
+
+@pytest.mark.parametrize(("ip", "field"), [(IPV4, "id"), (IPV6, "fl")], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_identical_syn_from_another_program_does_not_prove_a_mapping(ip, field, is_ours):
+    request, overheard = to_port(MAPPED_PORT, syn(0), ip), to_port(NODE_PORT, syn(0), ip)
+    if not is_ours:
+        overheard.setfieldval(field, 4321)
+    assert bool(run_sr([request], [earlier_request(ip), overheard, from_node(syn_ack(), ip)], ip)) == is_ours
+
+
 def test_request_during_the_call_is_not_forgiven_because_ours_was_sent_again(monkeypatch):
     """Scapy overwrites ``sent_time`` each time that it sends the same packet object."""
     request, receive = to_port(MAPPED_PORT, syn(0)), FakeLoopback.recv
