@@ -282,6 +282,21 @@ def test_identical_syn_from_another_program_does_not_prove_a_mapping(ip, field, 
     assert bool(run_sr([request], [earlier_request(ip), overheard, from_node(syn_ack(), ip)], ip)) == is_ours
 
 
+def test_same_syn_to_another_host_does_not_hide_a_mapped_node():
+    other_host = IP(src="127.0.0.1", dst="127.0.0.2")
+    requests = [to_port(NODE_PORT, syn(0), other_host), to_port(MAPPED_PORT, syn(0))]
+    other_response = from_node(syn_ack(), IP(src="127.0.0.2", dst="127.0.0.1"))
+    received = [earlier_request(), other_response, to_port(NODE_PORT, syn(0)), from_node(syn_ack())]
+    assert [index for index, _ in run_sr(requests, received)] == [0, 1]
+
+
+def test_request_with_a_list_of_ports_does_not_end_sr_after_an_earlier_request():
+    requests = [to_port(port, syn(0)) for port in (MAPPED_PORT, 7282, [18000, 18001])]
+    direct_response = IPV4 / UDP(sport=7282, dport=OUR_PORT) / syn_ack()
+    received = [earlier_request(), to_port(NODE_PORT, syn(0)), from_node(syn_ack()), direct_response]
+    assert 1 in dict(run_sr(requests, received))
+
+
 def test_request_during_the_call_is_not_forgiven_because_ours_was_sent_again(monkeypatch):
     """Scapy overwrites ``sent_time`` each time that it sends the same packet object."""
     request, receive = to_port(MAPPED_PORT, syn(0)), FakeLoopback.recv
