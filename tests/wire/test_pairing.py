@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 from scapy.automaton import ObjectPipe
+from scapy.base_classes import Net
 from scapy.config import conf
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrDestOpt
@@ -288,6 +289,19 @@ def test_same_syn_to_another_host_does_not_hide_a_mapped_node():
     other_response = from_node(syn_ack(), IP(src="127.0.0.2", dst="127.0.0.1"))
     received = [earlier_request(), other_response, to_port(NODE_PORT, syn(0)), from_node(syn_ack())]
     assert [index for index, _ in run_sr(requests, received)] == [0, 1]
+
+
+def test_hung_host_does_not_get_a_mapped_nodes_response_if_scapy_ignores_addresses(monkeypatch):
+    monkeypatch.setattr(conf, "checkIPaddr", False)
+    requests = [to_port(MAPPED_PORT, syn(0), IP(src="127.0.0.1", dst="127.0.0.2")), to_port(MAPPED_PORT, syn(0))]
+    pairs = run_sr(requests, [earlier_request(), to_port(NODE_PORT, syn(0)), from_node(syn_ack())])
+    assert [index for index, _ in pairs] == [1]
+
+
+def test_hung_node_does_not_get_the_response_to_a_request_for_a_range_of_hosts():
+    hosts = IP(src="127.0.0.1", dst=Net("127.0.0.1", "127.0.0.2"))
+    requests = [to_port(MAPPED_PORT + 1, syn(0)), to_port(MAPPED_PORT, syn(0), hosts)]
+    assert run_sr(requests, [earlier_request(), to_port(NODE_PORT, syn(0)), from_node(syn_ack())]) == []
 
 
 def test_request_with_a_list_of_ports_does_not_end_sr_after_an_earlier_request():
