@@ -7,6 +7,7 @@ is deleted, ``a1~`` is a lease, and a plain ``a`` leaves the version to us. In a
 
 import re
 
+import msgspec
 import pytest
 
 from scapy_chitchat import KeyValue, Member, Membership, SynRecord
@@ -97,3 +98,25 @@ def test_script_sends_exactly_these_versions(rule):
     assert describe(member, member.keys) == (own or sent)
     probed = cluster.answer(SynRecord(cluster_id="c")).delta
     assert {op.key for op in probed if isinstance(op, KeyValueOp)} == {key.key for key in member.keys}
+
+
+@pytest.mark.parametrize("added", ["d5", "d5~", "d4 e5", "a5"])
+def test_saved_member_loads_if_the_script_reused_a_version_that_we_wrote_back(added):
+    cluster = Membership("c", [Member("n", "127.0.0.1:7280", key_values=dict.fromkeys("abc", "first"))])
+    for step in ["-c", added]:
+        cluster.answer(SynRecord(cluster_id="c"))
+        for word in step.split():
+            apply(word, cluster)
+
+    loaded = Membership.from_json(msgspec.json.encode(cluster))
+
+    sent = [op for op in loaded.answer(SynRecord(cluster_id="c")).delta if isinstance(op, KeyValueOp)]
+    assert {op.key: op.value for op in sent} == {key.key: key.value for key in cluster.members[0].keys}
+    assert len({op.version for op in sent}) == len(sent)
+
+
+@pytest.mark.parametrize(("last_gc_version", "words"), [(0, "a1 b1"), (4, "a6 b6"), (4, "a5 b5 c5")])
+def test_member_refuses_a_duplicate_version_that_we_cannot_have_caused(last_gc_version, words):
+    keys = [parse_key(word, "first") for word in words.split()]
+    with pytest.raises(ValueError, match="same version"):
+        Member("n", "127.0.0.1:7280", last_gc_version=last_gc_version, key_values=keys)
