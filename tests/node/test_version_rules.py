@@ -120,3 +120,15 @@ def test_member_refuses_a_duplicate_version_that_we_cannot_have_caused(last_gc_v
     keys = [parse_key(word, "first") for word in words.split()]
     with pytest.raises(ValueError, match="same version"):
         Member("n", "127.0.0.1:7280", last_gc_version=last_gc_version, key_values=keys)
+
+
+def test_last_value_wins_if_a_loaded_member_lists_a_key_twice_with_one_version():
+    keys = [KeyValue("b", "old", 5), KeyValue("b", "new", 5)]
+    cluster = Membership("c", [Member("n", "127.0.0.1:7280", last_gc_version=4, key_values=keys)])
+    assert cluster.answer(SynRecord(cluster_id="c")).delta[-1] == KeyValueOp("b", "new", 6, "Set")
+
+
+def test_member_refuses_a_duplicate_version_among_records_that_we_cannot_renumber():
+    keys = [KeyValueOp(name, "first", 5, "Set") for name in "ab"]
+    with pytest.raises(ValueError, match="same version"):
+        Member("n", "127.0.0.1:7280", last_gc_version=4, key_values=keys)
