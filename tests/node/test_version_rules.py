@@ -132,3 +132,9 @@ def test_member_refuses_a_duplicate_version_among_records_that_we_cannot_renumbe
     keys = [KeyValueOp(name, "first", 5, "Set") for name in "ab"]
     with pytest.raises(ValueError, match="same version"):
         Member("n", "127.0.0.1:7280", last_gc_version=4, key_values=keys)
+
+
+def test_value_inserted_before_the_first_answer_wins_over_the_original():
+    member = Member("n", "127.0.0.1:7280", key_values={"a": "old"})
+    member.keys.insert(0, KeyValue("a", "new", 1))
+    assert Membership("c", [member]).answer(SynRecord(cluster_id="c")).delta[-1].value == "new"
