@@ -37,6 +37,8 @@ class LiveSettings:
     """Bytes after which the next file begins; 0 for one file."""
     file_count: int = 0
     expression: Expression | None = None
+    file_seconds: int = 0
+    """Seconds after which the next file begins, or 0 if files aren't rotated by time."""
 
 
 def _has_sockets(way: str) -> bool:

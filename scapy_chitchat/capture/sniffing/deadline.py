@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The time at which a live capture ends, on both the monotonic clock and the system clock."""
+"""The time at which a live capture or one of its periods ends, on both the monotonic clock and the system clock."""
 
 from __future__ import annotations
 
@@ -29,6 +29,11 @@ class CaptureDeadline:
     def expire(self) -> None:
         """Bring the deadline forward to now."""
         self._monotonic = min(self._monotonic, time.monotonic())
+        self.synchronize()
+
+    def postpone(self, seconds: float) -> None:
+        """Make the deadline this many seconds later."""
+        self._monotonic += seconds
         self.synchronize()
 
     @property

@@ -49,7 +49,7 @@ def sniff(
         nonlocal has_lost_reader
         if not is_saved and not source.failure:
             sys.exit(0)
-        has_limit = live.seconds or count
+        has_limit = live.time_limit or count
         if is_saved and not has_limit:  # with a limit, keep going so that the file is complete
             has_lost_reader = True
             source.stop()
@@ -125,6 +125,7 @@ Any losses are reported as the capture runs. Send SIGUSR1 to print the counts so
         "sudo scapy-chitchat sniff -i eth0 --tunnels --from indexer-0",
         "sudo scapy-chitchat sniff -i any --dedup --json --node indexer-0",
         "sudo scapy-chitchat sniff -i eth0 -i eth1 --stats -w gossip.pcapng -C 100 -W 24",
+        "sudo scapy-chitchat sniff -i eth0 --stats -w /tmp/gossip-%H.pcapng -G 3600",
         "sudo scapy-chitchat sniff -i eth0 -w - | wireshark -k -i -",
         "sudo scapy-chitchat sniff -i eth0 --metrics 9117 --probe 127.0.0.1:7280",
     ),

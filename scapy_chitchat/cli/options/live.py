@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from math import isclose
 from typing import Annotated, ClassVar, TypeVar
 
 from scapy_chitchat.capture import CaptureError
@@ -34,7 +35,7 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 _Options = TypeVar("_Options", bound="LiveOptions")
 _MAX_FILES = 500
-"""The limit for -W. Files that only root may write are kept open, and a process can often have only 1,024 open."""
+"""The limit for -W with -C. Files that only root may write are kept open, and a process can often only open 1,024."""
 _ONLY_PORTS = "only list ports, as in 'udp port 7280', because missing traffic makes a healthy cluster look broken"
 
 
@@ -46,6 +47,12 @@ def _advice_for_unsupported(words: Sequence[str], interfaces: Sequence[str]) -> 
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
         return f"use dumpcap{caveat}: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
     return f"use tcpdump{caveat}: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat read -"
+
+
+def _whole_seconds(seconds: float) -> int:
+    if not isclose(seconds, round(seconds)):  # 1.1h isn't exactly 3,960.0
+        raise ValueError(f"{seconds:g} is not a whole number of seconds")
+    return round(seconds)
 
 
 @dataclass(frozen=True)
@@ -73,13 +80,23 @@ class LiveOptions:
             max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
+    file_seconds: Annotated[
+        int,
+        Option(
+            "-G, --file-seconds SECONDS",
+            "With -w: start a new file this often. Put the local time in its name, as in gossip-%H%M%S.pcapng.",
+            min=0,
+            max=MAX_OPTION_VALUE,
+            callback=_whole_seconds,
+        ),
+    ] = 0
     file_count: Annotated[
         int,
         Option(
             "-W, --file-count N",
-            "With -C: rotate through N files, named FILE0, FILE1 and so on.",
+            "With -C: rotate through N files, named FILE0, FILE1 and so on. With only -G: stop after N files.",
             min=0,
-            max=_MAX_FILES,
+            max=MAX_OPTION_VALUE,
         ),
     ] = 0
     seconds: Seconds = 0
@@ -118,11 +135,23 @@ class LiveOptions:
 
     def __post_init__(self) -> None:
         size_without_file = self.file_size and not self.write
-        count_without_size = self.file_count and not self.file_size
-        if size_without_file or count_without_size:
-            raise WrongUsage("-C needs -w, and -W needs -C, as in -w gossip.pcapng -C 100 -W 24")
+        count_without_rotation = self.file_count and not (self.file_size or self.file_seconds)
+        if size_without_file or count_without_rotation:
+            raise WrongUsage("-C needs -w, and -W needs -C or -G, as in -w gossip.pcapng -C 100 -W 24")
+        if self.file_seconds and not self.write:
+            raise WrongUsage("-G needs -w, as in -w gossip-%H%M%S.pcapng -G 60; to stop after a while, use --seconds")
+        if self.file_size and self.file_count > _MAX_FILES:
+            raise WrongUsage(f"with -C, -W must be at most {_MAX_FILES}, not {self.file_count}")
         if self.file_size and is_stream(self.write):
             raise WrongUsage("-C can only rotate files, not a pipe or a device")
+        if self.file_seconds and self.file_count != 1 and is_stream(self.write):
+            raise WrongUsage("-G can only rotate files, not a pipe or a device; to stop after a while, use --seconds")
+
+    @property
+    def time_limit(self) -> float:
+        """Return the seconds after which ``--seconds``, or ``-G`` with ``-W``, ends the capture, or 0 for no limit."""
+        all_periods = 0 if self.file_size else self.file_seconds * self.file_count
+        return min(filter(None, [self.seconds, all_periods]), default=0)
 
     def print_interfaces(self) -> None:
         """Print the available interfaces, for ``-D``."""
@@ -176,11 +205,12 @@ class LiveOptions:
             not self.no_promiscuous_mode,
             self.capture_with,
             self.user,
-            self.seconds,
+            self.time_limit,
             self.write,
             round(self.file_size * 10**6),
             self.file_count,
             self.expression,
+            self.file_seconds,
         )
         preload(modules)
         set_deadline()
