@@ -35,6 +35,7 @@ from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
+from scapy_chitchat.diagnosis.commands import GivenOptions
 
 NEAR = 120 * SECOND
 """Rotated files are read if they have messages within this time of the part."""
@@ -76,6 +77,7 @@ class Part:
         period: TimeRange,
         capture_words: str,
         *,
+        given_options: GivenOptions = GivenOptions(),  # noqa: B008
         is_rotated: bool = False,
         poll: Poll | None = None,
         on_message: Callable[[CapturedMessage], None] | None = None,
@@ -84,6 +86,7 @@ class Part:
         """Prepare to read ``source``.
 
         ``capture_words``: the arguments that name the captures in suggested commands, such as ``gossip.pcap``.
+        ``given_options``: the other options that those commands need in order to show the same results.
         ``is_rotated``: old files get deleted, so suggested commands need dates instead of offsets such as +60.
         ``on_message``: called with each message of the part, before the engine gets it.
         ``at_end``: called once, when the engine has seen the part's last message and nothing later.
@@ -102,6 +105,7 @@ class Part:
         """The steps that led to the latest ``problems``."""
         self._counters = source.captures.counters
         self._diagnosis = Diagnosis(cluster, capture_words)
+        self._diagnosis._repeat_in_commands(given_options)
         self.feed = EngineFeed(cluster, self._diagnosis, poll)
         origin = source.skip_far_files(period, NEAR)
         window = WindowWithContext(period, self._on_later_message)

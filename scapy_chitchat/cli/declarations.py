@@ -251,6 +251,11 @@ def words_of(group: Any, names: Iterable[str]) -> list[str]:
     return words
 
 
+def words_of_groups(options: Any, *groups: type) -> list[str]:
+    """Return ``words_of`` for all the fields that ``options`` has inherited from these groups."""
+    return words_of(options, [field.name for group in groups for field in fields(group)])
+
+
 def _as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 

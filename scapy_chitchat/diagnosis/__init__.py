@@ -50,7 +50,7 @@ from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis import unread
 from scapy_chitchat.diagnosis.assessment import Assessment, ClusterAssessment
-from scapy_chitchat.diagnosis.commands import CommandWriter, time_option
+from scapy_chitchat.diagnosis.commands import CommandWriter, GivenOptions, time_option
 from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
@@ -90,6 +90,7 @@ class Diagnosis(ProblemsInFigures):
         """``capture``: the file name to use in suggested commands."""
         self._cluster = cluster
         self._capture = capture
+        self._given_options = GivenOptions()
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
         self._logs: defaultdict[str, EpisodeLog] = defaultdict(EpisodeLog)
         self._slow_answers: defaultdict[str, list[Occurrence]] = defaultdict(list)
@@ -99,6 +100,10 @@ class Diagnosis(ProblemsInFigures):
         self._next_poll = 0
         self._forgotten_before = 0
         cluster.each_second(self._poll)
+
+    def _repeat_in_commands(self, options: GivenOptions) -> None:
+        """Make the suggested commands repeat the options of the command that is running this diagnosis."""
+        self._given_options = options
 
     def see(self, event: Event) -> None:
         """Process the next event from the ``Cluster``."""
@@ -173,7 +178,7 @@ class Diagnosis(ProblemsInFigures):
         # A node can move from one cluster to another, so the outage rules need to know where else its name turns up.
         all_outages = [OutageRules(facts, others, period) for facts, others in with_destinations(all_facts)]
         moves = {move for outages in all_outages for move in outages.moves}
-        writer = CommandWriter(facts.reach for facts in all_facts)
+        writer = CommandWriter((facts.reach for facts in all_facts), self._given_options)
 
         start, end = period
         remembered = (max(start, self._forgotten_before), end)

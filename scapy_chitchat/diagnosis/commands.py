@@ -12,6 +12,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timezone
+from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
@@ -49,14 +50,25 @@ def read_between(sender: str, receiver: str) -> Suggestion:
     return Suggestion("read", (Selector("--from", sender), Selector("--to", receiver)))
 
 
+class GivenOptions(NamedTuple):
+    """What the user told the command that makes the suggestions, apart from how to read the captures."""
+
+    words: str = ""
+    """The options for node settings and times, such as ``--phi-threshold 16 --utc``."""
+    has_cluster_filter: bool = False
+
+
 class CommandWriter:
     """Turns suggestions into text. It needs all the clusters in the capture, because a name may select from any."""
 
-    def __init__(self, clusters: Iterable[Reach]) -> None:
+    def __init__(self, clusters: Iterable[Reach], given: GivenOptions = GivenOptions()) -> None:  # noqa: B008
+        self._given = given
+        self._cluster_ids: set[str] = set()
         self._clusters_of: defaultdict[str, set[str]] = defaultdict(set)
         self._addresses_of: defaultdict[str, set[str]] = defaultdict(set)
         self._names_at: defaultdict[str, set[str]] = defaultdict(set)
         for cluster in clusters:
+            self._cluster_ids.add(cluster.cluster_id)
             for node_id, address in _addresses_in(cluster):
                 self._clusters_of[node_id].add(cluster.cluster_id)
                 self._addresses_of[node_id].add(address)
@@ -76,7 +88,12 @@ class CommandWriter:
             if not values and option != "--node":
                 values = self._by_address(option, name, cluster)
             words += [word for value in values for word in (option, value)]
-        return " ".join([suggestion.command, *map(shell.quote, words + cluster_option)])
+        if suggestion.command.startswith("read"):  # it shows messages, which don't depend on the given options
+            return " ".join([suggestion.command, *map(shell.quote, words + cluster_option)])
+        hides_other_clusters = self._given.has_cluster_filter and len(self._cluster_ids) > 1 and not shows_all_clusters
+        if hides_other_clusters and _can_be_typed(cluster.cluster_id):
+            cluster_option = ["--cluster-id", cluster.cluster_id]
+        return " ".join([suggestion.command, *map(shell.quote, words + cluster_option), self._given.words]).rstrip()
 
     def _by_name(self, option: str, name: str, cluster: Reach) -> list[str]:
         """Return the values that select a node by its name, or an empty list if that isn't possible."""

@@ -20,7 +20,7 @@ import time
 from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
-from glob import escape
+from glob import escape, glob
 from textwrap import wrap
 from typing import ClassVar, NamedTuple
 
@@ -32,13 +32,14 @@ from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import Counters, notes
 from scapy_chitchat.capture.files.skipped import skipped_notes
+from scapy_chitchat.capture.sniffing.periods import as_glob
 from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code
-from scapy_chitchat.cli.declarations import Command, words_of
+from scapy_chitchat.cli.declarations import Command, words_of, words_of_groups
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.cli.options.probe import ProbeOptions
-from scapy_chitchat.cli.options.shared import ClusterId, FileOptions, Files, Json, Period, Seconds
-from scapy_chitchat.cli.printing.problems import StyledLine, capture_words, problem_lines
+from scapy_chitchat.cli.options.shared import ClusterId, FileOptions, Files, Json, Period, ReadingOptions, Seconds
+from scapy_chitchat.cli.printing.problems import StyledLine, capture_words, given_options, problem_lines
 from scapy_chitchat.cli.reading.file_input import FileInput, explain_no_messages
 from scapy_chitchat.cli.reading.live_input import LiveInput, closing_lines
 from scapy_chitchat.cluster import Cluster
@@ -123,7 +124,8 @@ def _read_files(files: list[str], options: DiagnoseOptions, probing: ProbeOption
     probing.check(is_possible=False, needs="-i")  # rejects --probe, which only works on live traffic
     captures = source.captures
     period = TimeRange(options.since, options.until, captures.files)
-    part = Part(source, Cluster(options.settings()), period, capture_words(files, options))
+    given = given_options(options, options.cluster)
+    part = Part(source, Cluster(options.settings()), period, capture_words(files, options), given_options=given)
     with source.until_ctrl_c(_INTERRUPTED):
         part.read()
     return _ReadOutcome(
@@ -142,19 +144,22 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
     cluster = Cluster(options.settings())
     probe = probing.start(complain)
     saved = _saved_files(live)
+    if live.file_seconds:
+        _explain_periods(live, saved)
     with live.open(options) as source:
-        limit = f" for {live.seconds:g} s" if live.seconds else ""
+        limit = f" for {live.time_limit:g} s" if live.time_limit else ""
         complain(f"{source.listening()}{limit}; press Ctrl-C to stop early and see the result")
         part = Part(
             LiveInput(source, reading),
             cluster,
             TimeRange(),
             capture_words(saved, options),
-            is_rotated=bool(live.file_size),
+            given_options=given_options(options, options.cluster),
+            is_rotated=bool(live.file_size or live.file_seconds),
             poll=probe.poll if probe else None,
         )
         with ExitStack() as stack:
-            if not live.seconds:  # with no time limit, stop when nobody reads our output any more
+            if not live.time_limit:  # with no time limit, stop when nobody reads our output any more
                 stack.enter_context(on_closed_output(source.stop))  # as with "-w - | head"
                 stack.enter_context(watching_reader(source.stop))
             part.read()
@@ -175,17 +180,26 @@ def _saved_files(live: LiveOptions) -> list[str]:
     """Return the file arguments that would read back what ``-w`` saved, or [] if there is no such file."""
     if not live.write or is_stream(live.write):
         return []
-    if live.file_size:  # rotated files get a number after their name
-        return [f"{escape(live.write)}*"]
-    return [live.write]
+    if not (live.file_size or live.file_seconds):
+        return [live.write]
+    pattern = as_glob(live.write) if live.file_seconds else escape(live.write)
+    return [f"{pattern}*" if live.file_size else pattern]  # -C puts a number after the name
+
+
+def _explain_periods(live: LiveOptions, saved: list[str]) -> None:
+    """Point out how ``-G`` may surprise the user. Call this before any file is created."""
+    if not live.file_size and live.time_limit < live.file_seconds * live.file_count:
+        complain(f"the capture will end before -W {live.file_count} is reached, unless you add --seconds 0")
+    if saved and "%" in live.write and glob(saved[0]):
+        complain(f"{saved[0]} also matches earlier files, so the suggested commands will read those too")
 
 
 def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOptions) -> str:
     """Return the command line that watches the same traffic."""
     words = [word for name in live.interface for word in ("-i", name)]
     words += words_of(probing, ["probe", "allow_remote"])
-    words += words_of(live, ["any_port", "tunnels", "capture_with"])
-    words += words_of(options, ["ports"])
+    words += words_of(live, ["any_port", "tunnels", "user", "no_promiscuous_mode", "capture_with"])
+    words += words_of_groups(options, ReadingOptions, DetectorOptions, Times)
     if live.expression:
         words.append(live.expression.text)
     return f"scapy-chitchat watch {shell.join(words)}"

@@ -19,7 +19,7 @@ from scapy_chitchat.cli.common import BAD_INPUT, require_extra
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import OUTPUT, ClusterId, FileOptions, Files, Period
-from scapy_chitchat.cli.printing.problems import capture_words
+from scapy_chitchat.cli.printing.problems import capture_words, given_options
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.report.collector import Collector
@@ -57,7 +57,10 @@ def report(files: Files, options: ReportOptions) -> int:
 
     period = TimeRange(options.since, options.until, source.captures.files)
     capture = capture_words(_without_folders(files), options)
-    part = Part(source, cluster, period, capture, on_message=collector.message, at_end=keep_sections)
+    given = given_options(options, options.cluster)
+    part = Part(
+        source, cluster, period, capture, given_options=given, on_message=collector.message, at_end=keep_sections
+    )
     with source.until_ctrl_c("interrupted: the page shows what was read so far"):
         for event in part.events():
             collector.event(event)

@@ -34,7 +34,7 @@ from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.window import ReadingWindow
 from scapy_chitchat.cli.common import complain, console, counted
-from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.declarations import Command, Option, words_of, words_of_groups
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
 from scapy_chitchat.cli.printing.problems import capture_words, print_worst
@@ -54,6 +54,7 @@ from scapy_chitchat.cluster.base.events import as_plain, encode_json
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.assessment import Assessment
 from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import either, matches, name_in_table, natural_order, printable
 
@@ -93,9 +94,8 @@ class _StatePair(NamedTuple):
 def state(files: Files, options: StateOptions) -> int:
     """Print the state of the clusters in captures. Return the exit code."""
     source = FileInput(files, options)
-    capture = capture_words(files, options)
     cluster = Cluster(options.settings())
-    diagnosis = Diagnosis(cluster, capture)
+    diagnosis = Diagnosis(cluster)
     period = TimeRange(until=options.at, files=source.captures.files, until_option="--at")
     window = ReadingWindow(period)
     feed = EngineFeed(cluster, diagnosis)
@@ -117,7 +117,7 @@ def state(files: Files, options: StateOptions) -> int:
         elif states:
             assessment = diagnosis.assess(states[0].unfiltered.time, counters=source.captures.counters)
             members = members_by_cluster(assessment, feed)
-            _print_clusters(states, reader, assessment, members, capture, options)
+            _print_clusters(states, reader, assessment, members, _diagnose_arguments(files, options), options)
         sys.stdout.flush()
     is_after_capture = reader.messages and period and not window.has_later_messages
     if is_after_capture and not options.json:
@@ -125,6 +125,14 @@ def state(files: Files, options: StateOptions) -> int:
         complain_wrapped(f"there are no messages after {last}, so all nodes are treated as silent from then on")
     no_results = "" if states else _why_nothing(reader, options)
     return finish(source, reader, no_results, [*options.node, *options.observer])
+
+
+def _diagnose_arguments(files: list[str], options: StateOptions) -> str:
+    """Return the arguments that make ``diagnose`` report the same problems."""
+    words = [*words_of_groups(options, DetectorOptions, Times), *words_of(options, ["cluster"])]
+    if options.at:
+        words += ["--until", options.at]
+    return f"{shell.join(words)} {capture_words(files, options)}".lstrip()
 
 
 def _print_json(states: list[_StatePair], reader: EngineReader) -> None:

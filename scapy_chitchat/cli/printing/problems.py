@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import fields
 from functools import partial
 from math import ceil
 from textwrap import wrap
@@ -14,10 +13,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from scapy_chitchat.analysis.formatting.events import when
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.common import console, counted
-from scapy_chitchat.cli.declarations import words_of
+from scapy_chitchat.cli.declarations import words_of_groups
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
+from scapy_chitchat.diagnosis.commands import GivenOptions
 from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.util import shell
 
@@ -49,8 +50,13 @@ class StyledLine(NamedTuple):
 
 def capture_words(files: Sequence[str], options: FileOptions) -> str:
     """Return the arguments that make another command read the same captures, such as ``--port 7281 a.pcap``."""
-    words = words_of(options, [field.name for field in fields(FileOptions)])
+    words = words_of_groups(options, FileOptions)
     return shell.join([*words, *("FILE" if file == "-" else shell.capture_argument(file) for file in files)])
+
+
+def given_options(options: DetectorOptions, cluster_ids: Sequence[str]) -> GivenOptions:
+    """Return what a suggested command needs, besides ``capture_words``, to show the same results as this one."""
+    return GivenOptions(shell.join(words_of_groups(options, DetectorOptions, Times)), bool(cluster_ids))
 
 
 def print_worst(coverage_note: str, problems: Sequence[Problem], capture: str) -> None:
