@@ -69,11 +69,11 @@ def read(options: ReadOptions, files: Files = []) -> int:  # noqa: B006
 
 
 def _files_and_filter(options: ReadOptions, words: list[str]) -> tuple[list[str], Expression | None]:
+    pipe = "pipe 'tcpdump -w -' into 'scapy-chitchat read -r -', but filter ports in read, which keeps large messages"
     if not options.inputs:
         if not words:
             raise WrongUsage("Missing argument 'FILE'")
-        return split_off_filter(words)
-    pipe = "pipe 'tcpdump -w -' into 'scapy-chitchat read -r -', but filter ports in read, which keeps large messages"
+        return split_off_filter(words, if_unsupported=pipe)
     expression = parse_filter(words, if_unsupported=pipe, if_no_filter="to read several captures, put -r before each")
     return list(options.inputs), expression
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from difflib import get_close_matches
 from glob import glob
 
 from scapy_chitchat.cli.common import WrongUsage, complain
@@ -14,6 +14,10 @@ from scapy_chitchat.net.filter_expression import Expression, UnsupportedFilter, 
 
 _QUOTE = "[\"'\u2018\u2019\u201c\u201d]"
 """Web pages and word processors often have curly quotes, and cmd.exe doesn't remove single ones."""
+_CAPTURE_NAME = re.compile(r"\.(p?cap(ng)?|dump|gz|xz|zst|lz4|bz2)\d*\b|[/\\]([a-z_*]|$)", re.IGNORECASE)
+"""Matches a capture's extension, or a folder in a path. The slash in a network is followed by a digit."""
+_COMPARISON = re.compile(r"[<>]|[]=!]=")
+_USUAL_FIRST_WORDS = ("udp", "host", "port", "portrange", "net", "src", "dst", "not")
 
 
 def parse_filter(words: Sequence[str], *, if_unsupported: str, if_no_filter: str) -> Expression | None:
@@ -52,16 +56,54 @@ def _common_mistake(text: str) -> str:
     return ""
 
 
-def split_off_filter(words: Sequence[str]) -> tuple[list[str], Expression | None]:
-    """Separate the files on a command line from a filter that follows them. If in doubt, every word is a file."""
+def split_off_filter(words: Sequence[str], *, if_unsupported: str) -> tuple[list[str], Expression | None]:
+    """Separate the files on a command line from a filter that follows them. If in doubt, every word is a file.
+
+    Raises WrongUsage if the filter can't be used. Going on without it would save or send more than the user meant to.
+    """
     start = _filter_start(words)
-    text = " ".join(" ".join(words[start:]).split())
-    is_one_word = " " not in text  # such as udp, which could well be a mistyped name
+    start = next((index for index in range(1, start) if _is_mistyped_filter(words[index:])), start)
+    files, rest = list(words[:start]), words[start:]
     # If there is a folder called src, "src host A" mustn't become that folder and the filter "host A".
-    if start and not is_one_word and not starts_like_filter(words[start - 1]):
-        with suppress(ValueError):
-            return list(words[:start]), Expression(text)
-    return list(words), None
+    if not files or starts_like_filter(files[-1]) or _is_one_word(rest):
+        return list(words), None
+    advice = "correct the filter, or the name if you meant a capture"
+    try:
+        return files, parse_filter(rest, if_unsupported=if_unsupported, if_no_filter=advice)
+    except WrongUsage:
+        if any(map(_may_be_capture, rest)):
+            return list(words), None
+        raise
+
+
+def _is_one_word(words: Sequence[str]) -> bool:
+    """Return True for a single word such as udp, which could well be a mistyped name, but not for ``len>100``."""
+    text = " ".join(words)
+    return len(text.split()) <= 1 and not _COMPARISON.search(text)
+
+
+def _is_mistyped_filter(words: Sequence[str]) -> bool:
+    """Return True if the words are probably meant as a filter, although the first one isn't part of the language."""
+    if any(map(_may_be_capture, words)) or _is_one_word(words):
+        return False
+    text = " ".join(words)
+    if _COMPARISON.search(text) or _common_mistake(text):
+        return True
+    # A word after the first only counts if they are quoted together. Otherwise, it may follow a missing folder.
+    if any(map(starts_like_filter, words[0].lower().split())):
+        return True
+    first_word = text.split()[0].lower()
+    has_swapped_letters = sorted(first_word) in map(sorted, _USUAL_FIRST_WORDS)
+    is_similar = first_word.isalpha() and bool(get_close_matches(first_word, _USUAL_FIRST_WORDS, cutoff=0.75))
+    return has_swapped_letters or is_similar
+
+
+def _may_be_capture(word: str) -> bool:
+    return bool(_CAPTURE_NAME.search(word)) or _exists(word)
+
+
+def _exists(word: str) -> bool:
+    return os.path.lexists(word) or bool(glob(word, recursive=True))
 
 
 def warn_of_filter_among(files: Sequence[str], advice: str) -> None:
@@ -74,7 +116,7 @@ def warn_of_filter_among(files: Sequence[str], advice: str) -> None:
 def _filter_start(words: Sequence[str]) -> int:
     """Return how many words come before one that starts a filter. Existing files are exempt, even one called udp."""
     for index, word in enumerate(words):
-        if not os.path.lexists(word) and starts_like_filter(word) and not glob(word, recursive=True):
+        if starts_like_filter(word) and not _exists(word):
             return index
     return len(words)
 

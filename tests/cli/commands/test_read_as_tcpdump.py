@@ -2,6 +2,7 @@
 """Tests tcpdump's filters and flags in ``read``."""
 
 import re
+import shlex
 import shutil
 import subprocess
 
@@ -180,8 +181,45 @@ def test_address_with_host_bits_is_not_taken_for_a_network(path):
     assert run("read", "--from", "10.0.0.2/24", path).stdout == ""
 
 
-@pytest.mark.parametrize("words", ["udp", "udp port 72800", "vlan 7"])
+@pytest.mark.parametrize("words", ["udp", "vlan=7", "port mirror.pcapng.gz", "vlan 7/ring"])
 def test_words_that_are_not_clearly_a_filter_get_a_hint_and_the_capture_is_still_read(path, words):
     result = run("read", path, words)
     assert (result.returncode, result.stdout) == (1, output_of("read", path))
     assert "put -r before the capture" in result.stderr
+
+
+@pytest.mark.parametrize("words", ["monday tuesday", "host1 host2", "hosts", "'old logs'", "hots b.pcap"])
+def test_missing_captures_that_do_not_resemble_a_filter_do_not_stop_the_others(path, words):
+    result = run("read", path, *shlex.split(words))
+    assert (result.returncode, result.stdout) == (1, output_of("read", path))
+
+
+def test_filter_is_still_applied_after_a_missing_folder(path):
+    result = run("read", path, "monday", "host", "10.0.0.2")
+    assert (result.returncode, result.stdout) == (1, output_of("read", path, "host 10.0.0.2"))
+
+
+@pytest.mark.parametrize("command", ["read", "replay"])
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("udp prot 1", "'prot' is unexpected"),
+        ("'udp port 72800'", "'72800' is not a valid port"),
+        ("net 10.0.0.1/8", "is not a network"),
+        ("'vlan 7'", "'vlan' is not supported"),
+        ("'len>100'", "is not supported"),
+        ("ip.addr == 10.0.0.2", "write 'host 10.0.0.2' instead"),
+        ("ip.addr eq 10.0.0.2", "write 'host 10.0.0.2' instead"),
+        ("'frame.len > 100'", "doesn't start a filter"),
+        ("upd port 7280", "'upd' doesn't start a filter"),
+        ("hosts 10.0.0.2", "'hosts' doesn't start a filter"),
+        ("'source host 10.0.0.2'", "'source' doesn't start a filter"),
+        ("UDP port 7280", "'UDP' is unexpected"),
+    ],
+)
+def test_bad_filter_after_the_files_stops_the_command_before_it_writes_anything(path, command, words, error):
+    saved = path.with_name("out.pcapng")
+    saved.write_text("earlier")
+    result = run(command, "-w", saved, path, *shlex.split(words))
+    assert (result.returncode, result.stdout, saved.read_text()) == (2, "", "earlier")
+    assert error in result.stderr
