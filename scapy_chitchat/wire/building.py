@@ -58,7 +58,8 @@ def build_diagram(pkt: WirePacket) -> tuple[bytes, Diagram]:
     for field in pkt.fields_desc:
         if is_on_wire(field, pkt):
             text = field.i2repr(pkt, pkt.getfieldval(field.name))
-            parts.append((inner(field), text, _field_bytes(pkt, field)))
+            ascii_text = text.encode("ascii", "backslashreplace").decode()  # PyX refuses anything else
+            parts.append((inner(field), ascii_text, _field_bytes(pkt, field)))
     own_bytes = b"".join(data for _field, _text, data in parts)
     payload_bytes, payload_diagram = pkt.payload.build_ps(internal=1)
     return own_bytes + payload_bytes, [*payload_diagram, (pkt, parts)]

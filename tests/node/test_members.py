@@ -2,11 +2,13 @@
 """Tests for ``Member`` and ``Membership``, which describe a simulated cluster and answer Syns on its behalf."""
 
 import json
+import logging
 import re
 
 import pytest
 
 from scapy_chitchat import encode
+from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, SetMaxVersionOp, Syn
 from scapy_chitchat.records.codec import item_bytes
@@ -51,6 +53,30 @@ def test_from_json_rejects_a_member_that_cannot_be_encoded(fields, expected_erro
     member = {"node_id": "n", "gossip_advertise_addr": "127.0.0.1:1"} | fields
     with pytest.raises(ValueError, match=re.escape(expected_error)):
         Membership.from_json(json.dumps({"cluster_id": "c", "members": [member]}))
+
+
+MEMBER = {"node_id": "n", "gossip_advertise_addr": "127.0.0.1:1"}
+
+
+@pytest.mark.parametrize(
+    ("fields", "warning"),
+    [
+        ({"nodes": [MEMBER]}, "Ignoring 'nodes' in the cluster: did you mean 'members'?"),
+        (
+            {"members": [MEMBER | {"keys": {"k": "v"}}] * 2},
+            "Ignoring 'keys' in the cluster: did you mean 'key_values'?",
+        ),
+        ({"members": [MEMBER | {"keys": {}, "note": "no keys"}], "tags": ["staging"]}, None),
+        ({"members": [MEMBER | {"key_values": {}, "labels": {"a": "b"}}]}, None),
+    ],
+)
+@pytest.mark.parametrize("form", [dict, json.dumps])
+def test_members_or_keys_under_another_name_cause_one_warning(monkeypatch, form, fields, warning):
+    warnings = []
+    logger = logging.getLogger("scapy.runtime")
+    monkeypatch.setattr(logger, "warning", lambda text, *values: warnings.append(text % values))
+    as_membership(form({"cluster_id": "c", **fields}))
+    assert warnings == ([warning] if warning else [])
 
 
 # --- answering a Syn ---

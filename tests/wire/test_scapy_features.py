@@ -211,3 +211,13 @@ def test_messages_survive_a_round_trip_through_wrpcap(tmp_path, read):
 
     frames = read(path).filter(lambda frame: ChitchatSynAck in frame)
     assert [bytes(frame[Chitchat]) for frame in frames] == [bytes(message) for message in messages]
+
+
+def test_psdump_diagram_escapes_what_pyx_cannot_draw():
+    ((_, parts),) = KeyValueOp(key="caf\xe9").build_ps()[1]
+    assert "'caf\\xe9'" in [text for _, text, _ in parts]
+
+
+@pytest.mark.parametrize("layer", [NodeDigest, NodeOp])
+def test_rfc_diagram_draws_an_address_32_bits_wide(layer):
+    assert layer().get_field("ip").sz * 8 == 32  # what Scapy's rfc() goes by

@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Lets ``GossipSocket.sr()`` find the responses to requests whose source isn't the socket's own address.
+
+A UDP socket ignores the source in a packet, so the response comes back to the socket. Scapy, however, looks for one
+that is addressed to that source. We therefore give Scapy a *stand-in* for the request, which has the socket's address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.packet import Packet, Raw
+from scapy.plist import PacketList, QueryAnswer, SndRcvList
+from scapy.sessions import DefaultSession
+
+from scapy_chitchat.wire.headers import looks_like_message
+from scapy_chitchat.wire.layers import Chitchat
+
+
+class SocketRequests:
+    """The ``packets`` of one ``sr()``, as they leave a socket that is bound to ``host`` and ``port``."""
+
+    def __init__(self, packets: Any, host: str, port: int) -> None:
+        self._packets, self._host, self._port = packets, host, port
+        self.originals: dict[int, Packet] = {}
+        """The caller's packets, by the ``id`` of their stand-ins. Scapy keeps those alive until it returns."""
+
+    def __iter__(self) -> Iterator[Packet]:
+        """Yield one request at a time, because the caller's generator may depend on the previous one being sent."""
+        return map(self._from_socket, self._packets)
+
+    def __len__(self) -> int:
+        """Return what ``len`` gives for the packets. Scapy needs this for a negative ``retry``."""
+        return len(self._packets)
+
+    def _from_socket(self, packet: Packet) -> Packet:
+        ip: Any = packet.getlayer(IPv6 if ":" in self._host else IP)
+        if ip is None or UDP not in ip:
+            return packet  # sending it will fail, and say why
+        host, port = ip.src, ip[UDP].sport
+        is_fixed = isinstance(host, str) and isinstance(port, int)  # comparing a random value would draw it
+        has_link_layer = ip is not packet  # responses don't have one, so Scapy wouldn't pair them
+        if is_fixed and (host, port) == (self._host, self._port) and not has_link_layer:
+            return packet
+        stand_in: Packet = ip.copy()
+        stand_in.src, stand_in[UDP].sport = self._host, self._port
+        self.originals[id(stand_in)] = packet
+        return stand_in
+
+    def restore(self, answered: SndRcvList, unanswered: PacketList) -> None:
+        """Put the caller's own packets into Scapy's results."""
+        answered.res = [QueryAnswer(self.originals.get(id(request), request), answer) for request, answer in answered]
+        unanswered.res = [self.originals.get(id(request), request) for request in unanswered]
+
+
+class PairingSession(DefaultSession):
+    """Dissects messages just for pairing. To Scapy, Raw bytes from any port answer anything, even for a hung node."""
+
+    def __init__(self, requests: SocketRequests) -> None:
+        super().__init__()
+        self._requests = requests
+
+    def process(self, pkt: Packet) -> Packet:
+        """Dissect a datagram, unless all requests have the right source: such scripts may rely on Scapy's pairing."""
+        if self._requests.originals and looks_like_message(pkt[Raw].load, at_home=False):
+            pkt[UDP].decode_payload_as(Chitchat)
+        return pkt
+
+    def restore(self, answered: SndRcvList) -> None:
+        """Turn the responses back into what the socket returned."""
+        for _, answer in answered:
+            if Chitchat in answer:
+                answer[UDP].decode_payload_as(Raw)

@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests ``sr()`` and ``sr1()`` on a ``GossipSocket``."""
+
+import pytest
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.layers.l2 import Ether
+from scapy.packet import Raw
+from scapy.volatile import RandShort
+
+from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSynAck, GossipSocket, NodeDigest, decode
+from scapy_chitchat.net.addresses import split_address
+from tests.support.packets import syn_bytes, syn_layers
+from tests.support.peers import NO_GOSSIP, running_nodes
+from tests.support.programs import needs_peer
+from tests.support.releases import NEWEST
+from tests.support.waiting import TIMEOUT
+
+BRIEFLY = {"timeout": 0.2, "verbose": 0}
+PATIENTLY = {"timeout": TIMEOUT, "verbose": 0}
+
+
+def real_node(listen="127.0.0.1:0"):
+    return running_nodes({"version": NEWEST, "node_id": "real", "listen": listen, "interval": NO_GOSSIP})
+
+
+def syn_to(port):
+    return IP(dst="127.0.0.1") / UDP(dport=port) / syn_layers("test")
+
+
+@needs_peer
+@pytest.mark.parametrize(
+    ("listen", "headers"),
+    [
+        ("127.0.0.1:0", IP(dst="127.0.0.1") / UDP()),
+        ("127.0.0.1:0", IP(src="127.0.0.9", dst="127.0.0.1") / UDP(sport=RandShort())),
+        ("127.0.0.1:0", Ether(dst="02:00:00:00:00:01") / IP(dst="127.0.0.1") / UDP()),
+        ("0.0.0.0:0", IP(dst="127.0.0.1") / UDP()),
+        ("[::1]:0", IPv6(dst="::1") / UDP()),
+    ],
+    ids=["default source", "other source", "link layer", "all addresses", "IPv6"],
+)
+@pytest.mark.parametrize("session", [None, ChitchatSession])
+def test_sr1_returns_the_response_whatever_the_source_of_the_request(private_network, listen, headers, session):
+    with real_node("[::1]:7280" if IPv6 in headers else "127.0.0.1:7280") as nodes, GossipSocket(listen) as sock:
+        nodes.wait_for_first_round("real")
+        request = headers / syn_layers("test", [NodeDigest(node_id="visitor")])
+        request[UDP].dport = 7280
+        response = sock.sr1(request, session=session, **PATIENTLY)
+        assert "visitor" in nodes.members_known_to("real")
+    assert type(response[UDP].payload) is (Chitchat if session else Raw)
+    assert "real" in [entry.node_id for entry in decode(bytes(response[UDP].payload)).digest]
+
+
+@needs_peer
+def test_sr_returns_the_given_packets_and_does_not_credit_a_hung_node_with_a_response(udp_receiver):
+    with real_node() as nodes, GossipSocket("127.0.0.1:0") as sock:
+        _, port = split_address(nodes.address["real"])
+        to_hung, to_real = syn_to(udp_receiver.port), syn_to(port)
+        answered, unanswered = sock.sr(pkt=[to_hung, to_real], first=True, threaded=False, **PATIENTLY)
+    assert [id(pair.query) for pair in answered] == [id(to_real)]
+    assert [id(request) for request in unanswered] == [id(to_hung)]
+    assert ChitchatSynAck in Chitchat(answered[0].answer[Raw].load)
+
+
+@pytest.mark.parametrize(("has_own_source", "is_paired"), [(False, False), (True, True)])
+def test_syn_only_passes_for_a_response_in_scripts_that_set_the_source(udp_receiver, has_own_source, is_paired):
+    with GossipSocket("127.0.0.1:0") as sock:
+        request = syn_to(udp_receiver.port)
+        if has_own_source:
+            request.sport = sock.ins.getsockname()[1]
+        udp_receiver.socket.sendto(syn_bytes("test"), sock.ins.getsockname())
+        assert (sock.sr1(request, **BRIEFLY) is not None) == is_paired
+
+
+@needs_peer
+def test_negative_retry_resends_the_unanswered_requests(udp_receiver):
+    with real_node() as nodes, GossipSocket("127.0.0.1:0") as sock:
+        _, port = split_address(nodes.address["real"])
+        _, unanswered = sock.sr([syn_to(udp_receiver.port), syn_to(port)], retry=-1, **BRIEFLY)
+    assert unanswered[0].dport == udp_receiver.port
+    assert len(udp_receiver.received()) >= 2
+
+
+def test_generator_is_only_asked_for_a_packet_once_the_previous_one_is_sent(udp_receiver):
+    arrived = []
+
+    def one_by_one():
+        for _ in range(2):
+            yield syn_to(udp_receiver.port)
+            arrived.append(udp_receiver.receive())
+
+    with GossipSocket("127.0.0.1:0") as sock:
+        sock.sr(one_by_one(), **BRIEFLY)
+    assert len(arrived) == 2
