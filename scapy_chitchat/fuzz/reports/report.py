@@ -212,7 +212,7 @@ class Report(msgspec.Struct):
     live_members: int = 0
     """The number of simulated members that the node considered live."""
     untried: list[str] = []
-    """The strategies that didn't run because time ran out."""
+    """The strategies that didn't get their turn before the run ended."""
     unvaried: list[str] = []
     """The application's keys, and the parts of their values, that weren't tested."""
     seconds_needed: int = 0

@@ -2,6 +2,7 @@
 """Tests for the summary at the end of ``fuzz run``. The campaigns test a model application on a virtual clock."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 from unittest import mock
 
@@ -38,6 +39,14 @@ def test_summary_shortens_the_key_list_to_80_columns_but_the_report_keeps_it_all
     assert [line for line in summary(campaign) if len(line) > 80] == []
     assert "and 10 more\n" in summary_text(campaign)
     assert sorted(Report.of(campaign).keys) == sorted(keys)
+
+
+@pytest.mark.parametrize(("seconds", "label"), [(1, "no time left for"), (1000, "not tried"), (None, "not tried")])
+def test_summary_only_blames_the_time_for_untried_strategies_if_it_ran_out(clock, seconds, label):
+    campaign = run_campaign(Application((), KEYS), clock, seed=1, seconds=2)
+    campaign.plan = replace(campaign.plan, seconds=seconds)
+    with mock.patch.object(Campaign, "untried", ["lengths"]):
+        assert re.search(f"{label}:? +lengths", summary_text(campaign))
 
 
 def test_summary_of_a_run_that_was_too_short_suggests_the_seconds_needed(clock):

@@ -49,7 +49,8 @@ def summary(campaign: Campaign, full_report: Path | None = None) -> Iterable[str
     if progress.by_strategy:
         yield _listed("strategies", [f"{name} {count:,}" for name, count in progress.by_strategy.most_common()])
     if progress.cases and campaign.untried:
-        yield _listed("no time left for", campaign.untried)
+        is_time_up = campaign.plan.seconds is not None and progress.seconds >= campaign.plan.seconds
+        yield _listed("no time left for" if is_time_up else "not tried", campaign.untried)
     if progress.kept_back:
         were = "1 case was" if progress.kept_back == 1 else f"{progress.kept_back:,} cases were"
         yield f"  {were} not sent because of addresses that are remote or can't be checked: see --allow-remote"
