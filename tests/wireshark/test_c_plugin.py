@@ -91,6 +91,13 @@ def test_plugin_in_the_personal_folder_decodes_messages(tshark):
     assert "Syn V1, cluster prod, 1 node" in tshark.run(FIVE_NODES_PCAP, "-c", "1")
 
 
+@every_c_dissector
+def test_plugin_is_listed_as_a_dissector(tshark):
+    listed = subprocess.run([*tshark.command(), "-G", "plugins"], capture_output=True, text=True, check=True).stdout
+    (row,) = (line.split() for line in listed.splitlines() if line.startswith("chitchat.so"))
+    assert row[2] == "dissector"
+
+
 # --- installing ---
 
 

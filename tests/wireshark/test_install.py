@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``wireshark install``, ``uninstall`` and ``where``, without tshark. See also test_install_with_tshark.py."""
 
+import os
 import shlex
 import shutil
+import stat
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +12,7 @@ import pytest
 from scapy_chitchat.util import programs
 from scapy_chitchat.wireshark import dissector, install
 from scapy_chitchat.wireshark.install import FILE_NAME
-from tests.support.commands import error_of, output_of
+from tests.support.commands import error_of, output_of, run
 from tests.support.systems import needs_linux, needs_unix
 
 pytestmark = pytest.mark.usefixtures("without_tshark")
@@ -77,13 +79,58 @@ def test_install_removes_other_copies_from_subfolders(tmp_path):
         assert f"{copy} removed" in output
 
 
-def test_install_global_warns_about_a_copy_in_the_personal_folder(tmp_path, monkeypatch):
-    personal = tmp_path / "personal"
-    folders = install.WiresharkFolders(personal, everyone=tmp_path / "global", configuration=tmp_path, asked=True)
+@pytest.fixture
+def folders(tmp_path, monkeypatch):
+    """Give Wireshark a personal and a global plugin folder, neither of which exists yet."""
+    everyone = tmp_path / "wireshark" / "global"
+    folders = install.WiresharkFolders(tmp_path / "personal", everyone, configuration=tmp_path, asked=True)
     monkeypatch.setattr(install, "folders", lambda: folders)
+    return folders
 
+
+@pytest.fixture
+def strict_umask():
+    earlier = os.umask(0o077)
+    yield
+    os.umask(earlier)
+
+
+def modes(*paths):
+    return [stat.S_IMODE(path.stat().st_mode) for path in paths]
+
+
+def test_install_global_warns_about_a_copy_in_the_personal_folder(folders):
     assert "also loaded" not in output_of("wireshark", "install")
-    assert f"{personal / FILE_NAME} is also loaded" in output_of("wireshark", "install", "--global")
+    assert f"{folders.personal / FILE_NAME} is also loaded" in output_of("wireshark", "install", "--global")
+
+
+@needs_unix("file modes")
+@pytest.mark.usefixtures("strict_umask")
+@pytest.mark.parametrize("is_installed", [False, True])
+def test_only_the_global_dissector_is_readable_by_everyone_despite_the_umask(folders, is_installed):
+    if is_installed:
+        install.write(folders.everyone / FILE_NAME, dissector.lua())
+    output_of("wireshark", "install", "--global")
+    output_of("wireshark", "install")
+    assert modes(folders.everyone / FILE_NAME, folders.everyone) == [0o644, 0o755]
+    assert modes(folders.everyone.parent) == [0o700 if is_installed else 0o755]
+    assert modes(folders.personal / FILE_NAME, folders.personal) == [0o600, 0o700]
+
+
+@needs_unix("file modes")
+@pytest.mark.usefixtures("strict_umask")
+def test_private_global_folder_with_other_plugins_is_reported_but_stays_private(folders):
+    install.write(folders.everyone / "other.lua", "-- another protocol")
+    assert f"{folders.everyone} is private" in run("wireshark", "install", "--global").stderr
+    assert modes(folders.everyone) == [0o700]
+
+
+@pytest.mark.parametrize(("first", "second", "advice"), [([], ["--global"], "with"), (["--global"], [], "without")])
+def test_uninstall_mentions_the_copy_that_it_leaves_in_the_other_folder(folders, first, second, advice):
+    for folder in folders.personal, folders.everyone:
+        install.write(folder / FILE_NAME, dissector.lua())
+    assert f"run this again {advice} --global" in run("wireshark", "uninstall", *first).stderr
+    assert run("wireshark", "uninstall", *second).stderr == ""
 
 
 def test_rivals_leaves_out_the_folder_that_is_being_installed_to(tmp_path):

@@ -2,6 +2,7 @@
 """Tests which datagrams the dissector claims, by port, by its heuristic or through Decode As."""
 
 import pytest
+from scapy.layers.inet import IP, UDP
 
 from tests.support.capture_files import pcap_bytes, udp_packet, write_datagrams
 from tests.support.dissecting import PROD_SYN, field_values
@@ -97,6 +98,20 @@ def test_disabling_the_heuristic_leaves_only_the_default_ports(claimed_with):
 def test_decode_as_claims_everything_on_its_port(claimed_with):
     claimed = claimed_with("-d", f"udp.port=={UNUSED_PORT},chitchat", "-d", f"udp.port=={MDNS_PORT},chitchat")
     assert claimed >= {"junk on an unused port", "Syn on the mDNS port"}
+
+
+@every_dissector
+def test_decode_as_claims_everything_on_its_port_even_if_the_peer_uses_a_default_port(tshark, tmp_path):
+    ports = [(DEFAULT_PORT, UNUSED_PORT), (9200, DEFAULT_PORT), (DEFAULT_PORT, UNUSED_PORT + 1)]
+    ip = IP(src="10.0.0.1", dst="10.0.0.2")
+    capture = tmp_path / "peers.pcap"
+    capture.write_bytes(pcap_bytes([bytes(ip / UDP(sport=sport, dport=dport) / JUNK) for sport, dport in ports]))
+    options = ("-d", f"udp.port=={UNUSED_PORT},chitchat", "-d", "udp.port==9200,chitchat")
+    assert field_values(tshark, capture, "chitchat.malformed", options=options) == [
+        ("bad-magic",),
+        ("bad-magic",),
+        ("",),
+    ]
 
 
 @every_dissector

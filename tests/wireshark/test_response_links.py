@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests response times and links, mostly on recorded captures. test_pairing.py has a small story for each rule."""
 
+import re
 from collections import Counter
 
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, read_messages
 from tests.support import PCAPS
-from tests.support.captures import FIVE_NODES_PCAP
+from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.dissecting import (
+    field_values,
     ip_of,
     matching_frames,
     syn_with_heartbeats,
@@ -89,3 +91,11 @@ def test_capture_that_ends_mid_handshake_blames_only_the_dead_node(sharkd, syns_
         capture = write_excerpt(tmp_path / "start.pcapng", METASTORE_KILLED, f"1-{last_frame}")
         blamed = frames_with(sharkd, capture, "chitchat.no_response", "chitchat.destination_silent")
         assert blamed == [frame for frame in syns_to_dead_node if frame <= last_frame]
+
+
+@every_dissector
+def test_time_is_a_hidden_alias_of_the_response_time(tshark):
+    times = field_values(tshark, THREE_NODES_PCAP, "chitchat.time", options=("-c", "20"))
+    assert times == field_values(tshark, THREE_NODES_PCAP, "chitchat.response_time", options=("-c", "20"))
+    assert any(time for (time,) in times)
+    assert not re.search(r"^ +\[?Time: ", tshark.run(THREE_NODES_PCAP, "-c", "20", "-O", "chitchat"), re.MULTILINE)

@@ -381,3 +381,8 @@ def test_invalid_filter_and_unsupported_node_each_print_one_error_line(tshark):
     )
     assert invalid_filter.startswith('tshark: -z chitchat,keys,no ==: Filter "no ==" is invalid')
     assert unsupported_node == "tshark: -z chitchat,messages=node-0: this table cannot be filtered by node"
+
+
+def test_tree_is_an_alias_of_the_messages_table(tshark):
+    tree = statistics_rows(tshark, BAD_CLUSTER_PCAP, "tree,ip.src == 127.0.0.2")
+    assert tree == statistics_rows(tshark, BAD_CLUSTER_PCAP, "messages,ip.src == 127.0.0.2") != []

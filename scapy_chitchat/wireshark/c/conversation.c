@@ -216,6 +216,7 @@ static void show_exchange(const message_t *message, const sighting_t *sighting, 
         nstime_t response_time;
         nstime_delta(&response_time, &sighting->time, &links.request->time);
         show_generated(tree, proto_tree_add_time(tree, field_response_time, message->tvb, 0, 0, &response_time));
+        proto_item_set_hidden(proto_tree_add_time(tree, field_time, message->tvb, 0, 0, &response_time));
     }
     if (message->is_visible)
         label_exchange(message, sighting, original, links);

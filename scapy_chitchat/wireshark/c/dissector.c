@@ -145,6 +145,13 @@ WS_DLL_PUBLIC_DEF const int plugin_want_major = WIRESHARK_VERSION_MAJOR;
 WS_DLL_PUBLIC_DEF const int plugin_want_minor = WIRESHARK_VERSION_MINOR;
 WS_DLL_PUBLIC_DEF const char plugin_written_by[] = WRITTEN_BY; /* lets `wireshark install` recognize its file */
 WS_DLL_PUBLIC void plugin_register(void);
+WS_DLL_PUBLIC uint32_t plugin_describe(void);
+
+/* Without this, Wireshark 4.4 and newer list the plugin's type as "unknown". */
+uint32_t plugin_describe(void)
+{
+    return 1; /* WS_PLUGIN_DESC_DISSECTOR, from a header that Wireshark 4.0 doesn't install */
+}
 
 void plugin_register(void)
 {

@@ -93,10 +93,14 @@ static void set_up_ports(void)
 }
 
 /* Whether other protocols may be using this port too. They do use the default ports, but a user who has set the ports
- * wants everything on them decoded. */
+ * or chosen one with Decode As wants everything on them decoded. */
 static bool is_shared_port(const packet_info *pinfo)
 {
     if (!ranges_are_equal(ports, default_ports))
+        return false;
+    const unsigned matched = pinfo->match_uint; /* not a port if we were called for a conversation */
+    const bool is_called_by_port = matched == pinfo->srcport || matched == pinfo->destport;
+    if (is_called_by_port && !value_is_in_range(default_ports, matched))
         return false;
     return value_is_in_range(default_ports, pinfo->srcport) || value_is_in_range(default_ports, pinfo->destport);
 }

@@ -26,7 +26,7 @@ local SYN, BAD_CLUSTER = Constants.SYN, Constants.BAD_CLUSTER
 
 local EXCHANGE_FIELDS = { -- keys of F
   "exchange", "exchange_id", "cluster", "src_node", "dst_node", "src", "dst", "response_in", "response_to", "response_time",
-  "copy_of",
+  "time", "copy_of",
 }
 local ENDPOINT_FIELDS = { "src", "dst" }
 
@@ -120,7 +120,11 @@ local function add_subtree(message, sighting, original)
   add_generated(tree, F.copy_of, original and original.frame)
   add_generated(tree, F.response_in, frame_of(response))
   add_generated(tree, F.response_to, frame_of(request))
-  add_generated(tree, F.response_time, request and to_nstime(sighting.time - request.time))
+  if request then
+    local elapsed = to_nstime(sighting.time - request.time)
+    add_generated(tree, F.response_time, elapsed)
+    set_hidden(add(tree, F.time, elapsed), true)
+  end
   if message.visible then
     local links = links_text(sighting, original, request, response)
     set_text(tree, "Exchange: " .. printable(from) .. " → " .. printable(to) .. links)

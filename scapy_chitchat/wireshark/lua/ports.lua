@@ -81,9 +81,14 @@ end
 
 -- Sharing the default ports
 
--- Whether other protocols may be using this port too. They do use the default ports, but a user who has set the ports wants
--- everything on them decoded.
+-- Whether other protocols may be using this port too. They do use the default ports, but a user who has set the ports or
+-- chosen one with Decode As wants everything on them decoded.
 local function is_shared(pinfo)
+  local matched = pinfo.match_uint -- not a port if we were called for a conversation
+  local is_called_by_port = matched == pinfo.src_port or matched == pinfo.dst_port
+  if is_called_by_port and not IS_DEFAULT_PORT[matched] then
+    return false
+  end
   return PREFS.ports == DEFAULT_PORTS and (IS_DEFAULT_PORT[pinfo.src_port] or IS_DEFAULT_PORT[pinfo.dst_port])
 end
 

@@ -182,9 +182,13 @@ local function open_window(statistic)
 end
 
 for _, statistic in ipairs(Statistics) do
-  register_stat_cmd_arg("chitchat," .. statistic.name, function(argument)
+  local function start(argument)
     start_in_tshark(statistic, argument)
-  end)
+  end
+  register_stat_cmd_arg("chitchat," .. statistic.name, start)
+  if statistic.name == "messages" then
+    register_stat_cmd_arg("chitchat,tree", start) -- the name that people know from dns,tree
+  end
   register_menu("Chitchat/" .. statistic.title, function()
     open_window(statistic)
   end, MENU_TOOLS_UNSORTED)

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+import stat
 import sys
 from pathlib import Path
 from typing import Annotated
@@ -16,13 +17,15 @@ from scapy_chitchat.cli.commands.wireshark.files import (
     remove,
     write_ours,
 )
-from scapy_chitchat.cli.common import CommandFailed
+from scapy_chitchat.cli.common import CommandFailed, complain
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.wireshark import colouring
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark import profile as profiles
 from scapy_chitchat.wireshark.dissector import lua
 from scapy_chitchat.wireshark.filters import filter_lines
+
+_READ_BY_ALL = stat.S_IRGRP | stat.S_IROTH
 
 
 def install(
@@ -52,7 +55,10 @@ def install(
         files[folder / version / "epan" / setup.PLUGIN_NAME] = content
     present = place.dissectors(found, force)
     for path, text in files.items():
+        new_folders = [parent for parent in path.absolute().parents if not os.path.exists(parent)]
         print(f"{path} {write_ours(path, text, force)}")
+        if place.everyone:
+            _share(path, folder, new_folders)
     custom = place.folder is not None
     for path in present:
         if path not in files:
@@ -81,6 +87,28 @@ def install(
             "faster dissector, though it has no statistics. You'll need gcc, pkg-config, and the Wireshark, GLib and "
             "zstd headers."
         )
+
+
+def _share(path: Path, plugin_folder: Path, new_folders: list[Path]) -> None:
+    """Let all users read a global dissector, whatever the umask is now or was during an earlier installation."""
+    with one_line_errors(path):
+        if not path.stat().st_mode & stat.S_IROTH:
+            path.chmod(path.stat().st_mode | _READ_BY_ALL)
+            print(f"{path} can now be read by all users")
+        for folder in path.absolute().parents:
+            is_searched = folder.is_relative_to(plugin_folder.absolute())  # Wireshark has to list these
+            needed = stat.S_IXOTH | stat.S_IROTH if is_searched else stat.S_IXOTH
+            mode = folder.stat().st_mode
+            if mode & needed == needed:
+                continue
+            if folder in new_folders or (is_searched and _has_only_dissectors(folder)):
+                folder.chmod(mode | _READ_BY_ALL | stat.S_IXGRP | stat.S_IXOTH)
+            else:  # it may be private on purpose
+                complain(f"not all users can load {path.name}, because {folder} is private: open it with chmod o+rx")
+
+
+def _has_only_dissectors(folder: Path) -> bool:
+    return all(entry.is_dir() or setup.is_dissector(entry) for entry in folder.rglob("*"))
 
 
 def _remove_leftover(path: Path, *, compiled: bool, custom: bool) -> None:

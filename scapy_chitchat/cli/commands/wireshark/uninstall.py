@@ -6,6 +6,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from scapy_chitchat.cli.commands.wireshark.files import Force, PluginFolder, one_line_errors, remove
+from scapy_chitchat.cli.common import complain
 from scapy_chitchat.cli.declarations import Command
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark import profile as profiles
@@ -29,6 +30,10 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
         remove(path)
     lines = [f"{path} removed" for path in removed + files] + kept
     print("\n".join(lines) or f"nothing to remove: {folder / setup.FILE_NAME} does not exist")
+    if place.folder is None:
+        advice = "run this again without --global" if place.everyone else "run this again with --global"
+        for path in filter(setup.is_dissector, setup.rivals(found, folder)):
+            complain(f"{path} is still installed: to remove it too, {advice}")
 
 
 def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[str]]:
