@@ -14,22 +14,26 @@ from typing import Any
 from scapy.error import log_runtime
 from scapy.packet import Packet
 
-from scapy_chitchat.wire.nesting import NO_PAYLOAD
+_SHORT_DELTA = 100
 
 
 def warn_of_unset_versions(delta: Any, key_layer: type[Packet], max_version_layer: type[Packet]) -> None:
     """Check the items of a ``delta`` that has been built. The layers are passed in because layers.py imports us."""
     if not isinstance(delta, list):
         return
-    # Nearly every key has a version, and this is much faster than following the sections.
-    suspects = [
-        item
-        for item in delta
-        if type(item) is not key_layer or "version" not in item.fields or item.payload is not NO_PAYLOAD
-    ]
-    has_unset_version = any(type(layer) is key_layer and _is_unset(layer) for layer in _layers(suspects))
-    if has_unset_version and _is_out_of_order(delta, key_layer, max_version_layer):
+    # Following the sections would slow down the building of a long delta, so we first check if there is any need.
+    if len(delta) > _SHORT_DELTA and not _has_key_without_version(delta, key_layer):
+        return
+    if _is_out_of_order(delta, key_layer, max_version_layer):
         _warn()
+
+
+def _has_key_without_version(delta: list[Any], key_layer: type[Packet]) -> bool:
+    try:
+        suspects = [item for item in delta if "version" not in item.fields]
+    except AttributeError:  # some items are bytes
+        suspects = delta
+    return any(type(op) is key_layer and _is_unset(op) for op in _layers(suspects))
 
 
 def _layers(items: list[Any]) -> Iterator[Any]:

@@ -38,6 +38,8 @@ FORGOTTEN = {
     "the first": ack(KeyValueOp(), KeyValueOp(version=1)),
     "after a max version": ack(SetMaxVersionOp(max_version=1), KeyValueOp()),
     "joined with a slash": ack(KeyValueOp(version=1) / KeyValueOp()),
+    "in a long delta": ack(*(KeyValueOp(version=number) for number in range(1, 101)), KeyValueOp()),
+    "in a long delta with bytes": ack(*[b""] * 100, KeyValueOp(), KeyValueOp()),
     "in a SynAck": Chitchat() / ChitchatSynAck(delta=[NodeOp(), KeyValueOp(), KeyValueOp()]),
 }
 HARMLESS_OR_DELIBERATE = {
