@@ -13,7 +13,6 @@ from typing import Any
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.packet import Packet, Raw
-from scapy.plist import PacketList, QueryAnswer, SndRcvList
 from scapy.sessions import DefaultSession
 
 from scapy_chitchat.wire.headers import looks_like_message
@@ -50,10 +49,9 @@ class SocketRequests:
         self.originals[id(stand_in)] = packet
         return stand_in
 
-    def restore(self, answered: SndRcvList, unanswered: PacketList) -> None:
-        """Put the caller's own packets into Scapy's results."""
-        answered.res = [QueryAnswer(self.originals.get(id(request), request), answer) for request, answer in answered]
-        unanswered.res = [self.originals.get(id(request), request) for request in unanswered]
+    def as_given(self, request: Packet) -> Packet:
+        """Return the caller's own packet for a request in Scapy's results."""
+        return self.originals.get(id(request), request)
 
 
 class PairingSession(DefaultSession):
@@ -62,15 +60,21 @@ class PairingSession(DefaultSession):
     def __init__(self, requests: SocketRequests) -> None:
         super().__init__()
         self._requests = requests
+        self._copies: dict[int, tuple[Packet, Packet]] = {}
+        """Each dissected copy and its original, by the ``id`` of the copy."""
 
     def process(self, pkt: Packet) -> Packet:
         """Dissect a datagram, unless all requests have the right source: such scripts may rely on Scapy's pairing."""
-        if self._requests.originals and looks_like_message(pkt[Raw].load, at_home=False):
-            pkt[UDP].decode_payload_as(Chitchat)
-        return pkt
+        payload = pkt[UDP].payload if UDP in pkt else None
+        is_raw_message = type(payload) is Raw and looks_like_message(payload.load, at_home=False)
+        if not (is_raw_message and self._requests.originals):
+            return pkt
+        copy: Packet = pkt.copy()
+        copy[UDP].decode_payload_as(Chitchat)
+        self._copies[id(copy)] = copy, pkt
+        return copy
 
-    def restore(self, answered: SndRcvList) -> None:
-        """Turn the responses back into what the socket returned."""
-        for _, answer in answered:
-            if Chitchat in answer:
-                answer[UDP].decode_payload_as(Raw)
+    def as_received(self, pkt: Packet) -> Packet:
+        """Return a packet from ``process`` as the socket returned it, which is what the caller expects to see."""
+        _, original = self._copies.get(id(pkt), (None, pkt))
+        return original

@@ -93,3 +93,23 @@ def test_generator_is_only_asked_for_a_packet_once_the_previous_one_is_sent(udp_
     with GossipSocket("127.0.0.1:0") as sock:
         sock.sr(one_by_one(), **BRIEFLY)
     assert len(arrived) == 2
+
+
+def test_stop_filter_gets_the_packets_as_the_socket_returns_them(udp_receiver):
+    payloads = []
+    with GossipSocket("127.0.0.1:0") as sock:
+        udp_receiver.socket.sendto(syn_bytes("test"), sock.ins.getsockname())
+        sock.sr1(syn_to(udp_receiver.port), stop_filter=lambda pkt: payloads.append(type(pkt[UDP].payload)), **BRIEFLY)
+    assert payloads == [Raw]
+
+
+def test_response_that_a_subclass_has_dissected_stays_dissected(udp_receiver):
+    class DissectingSocket(GossipSocket):
+        def recv(self, *args):
+            packet = super().recv(*args)
+            packet[UDP].decode_payload_as(Chitchat)
+            return packet
+
+    with DissectingSocket("127.0.0.1:0") as sock:
+        udp_receiver.socket.sendto(bytes(Chitchat() / ChitchatSynAck()), sock.ins.getsockname())
+        assert ChitchatSynAck in sock.sr1(syn_to(udp_receiver.port), **PATIENTLY)

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import os
 import re
+import struct
 import time
 from collections.abc import Sequence
 from contextlib import suppress
 
+from scapy_chitchat.capture.files import pcapng
 from scapy_chitchat.capture.files.reader import CaptureFile, first_time
 from scapy_chitchat.capture.files.series import series_of
 from scapy_chitchat.capture.files.sources import CaptureError
@@ -53,17 +55,30 @@ def _ended_before(start: float, files: list[str], first: dict[str, float], *, is
     Finding the end of a file means reading all of it, so we work backwards and stop at the first proof of rotation.
     ``first``: when each file begins. ``is_continued``: the series goes on after these, so the last one is kept unread.
     """
-    ended = set()
+    ended: set[str] = set()
     candidates = len(files) - 1 if is_continued else len(files)
     for index in reversed(range(candidates)):
         end = last_time(files[index])
         has_successor = index + 1 < len(files)
         if has_successor and 0 <= first[files[index + 1]] - end <= _MAX_GAP:
-            ended.update(files[: index + 1])  # they are rotated, so the earlier ones have ended too
+            # They are rotated, so the earlier ones have ended too, unless -G extended them when the clocks went back.
+            ended.update(file for file in files[: index + 1] if _time_of_last_block(file) < start)
             break
         if end < start:
             ended.add(files[index])
     return ended
+
+
+def _time_of_last_block(file: str) -> float:
+    """Return when a file from ``sniff`` ends, without reading it all. For other files, the result may be too early."""
+    with suppress(OSError, struct.error), open(file, "rb") as opened:
+        opened.seek(-4, os.SEEK_END)
+        (size,) = struct.unpack("<I", opened.read(4))  # a pcapng block both begins and ends with its size
+        opened.seek(-size, os.SEEK_END)
+        kind, size_at_start, _, high, low = struct.unpack("<5I", opened.read(20))
+        if size_at_start == size and kind in (pcapng.PACKET, pcapng.STATISTICS):
+            return float(high << 32 | low) / 10**9
+    return 0
 
 
 def is_being_written(file: str, files: Sequence[str], *, was_named: bool) -> bool:

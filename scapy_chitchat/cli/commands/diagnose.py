@@ -188,7 +188,7 @@ def _saved_files(live: LiveOptions) -> list[str]:
 
 def _explain_periods(live: LiveOptions, saved: list[str]) -> None:
     """Point out how ``-G`` may surprise the user. Call this before any file is created."""
-    if not live.file_size and live.time_limit < live.file_seconds * live.file_count:
+    if not live.file_size and live.time_limit < round(live.file_seconds) * live.file_count:
         complain(f"the capture will end before -W {live.file_count} is reached, unless you add --seconds 0")
     if saved and "%" in live.write and glob(saved[0]):
         complain(f"{saved[0]} also matches earlier files, so the suggested commands will read those too")

@@ -14,7 +14,7 @@ from scapy_chitchat.net.filter_expression import Expression, UnsupportedFilter, 
 
 _QUOTE = "[\"'\u2018\u2019\u201c\u201d]"
 """Web pages and word processors often have curly quotes, and cmd.exe doesn't remove single ones."""
-_CAPTURE_NAME = re.compile(r"\.(p?cap(ng)?|dump|gz|xz|zst|lz4|bz2)\d*\b|[/\\]([a-z_*]|$)", re.IGNORECASE)
+_CAPTURE_NAME = re.compile(r"\.(p?cap(ng)?|dump|gz|xz|zst|lz4|bz2)\d*$|(/|\S\\)([a-z_*]|$)", re.IGNORECASE)
 """Matches a capture's extension, or a folder in a path. The slash in a network is followed by a digit."""
 _COMPARISON = re.compile(r"[<>]|[]=!]=")
 _USUAL_FIRST_WORDS = ("udp", "host", "port", "portrange", "net", "src", "dst", "not")

@@ -49,12 +49,6 @@ def _advice_for_unsupported(words: Sequence[str], interfaces: Sequence[str]) -> 
     return f"use tcpdump{caveat}: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat read -"
 
 
-def _whole_seconds(seconds: float) -> int:
-    if not isclose(seconds, round(seconds)):  # 1.1h isn't exactly 3,960.0
-        raise ValueError(f"{seconds:g} is not a whole number of seconds")
-    return round(seconds)
-
-
 @dataclass(frozen=True)
 class LiveOptions:
     """The options that say what to capture, for how long, and where to save it."""
@@ -81,13 +75,12 @@ class LiveOptions:
         ),
     ] = 0.0
     file_seconds: Annotated[
-        int,
+        float,
         Option(
             "-G, --file-seconds SECONDS",
             "With -w: start a new file this often. Put the local time in its name, as in gossip-%H%M%S.pcapng.",
             min=0,
             max=MAX_OPTION_VALUE,
-            callback=_whole_seconds,
         ),
     ] = 0
     file_count: Annotated[
@@ -140,6 +133,8 @@ class LiveOptions:
             raise WrongUsage("-C needs -w, and -W needs -C or -G, as in -w gossip.pcapng -C 100 -W 24")
         if self.file_seconds and not self.write:
             raise WrongUsage("-G needs -w, as in -w gossip-%H%M%S.pcapng -G 60; to stop after a while, use --seconds")
+        if not isclose(self.file_seconds, round(self.file_seconds)):  # 1.1h isn't exactly 3,960.0
+            raise WrongUsage(f"-G {self.file_seconds:g} is not a whole number of seconds")
         if self.file_size and self.file_count > _MAX_FILES:
             raise WrongUsage(f"with -C, -W must be at most {_MAX_FILES}, not {self.file_count}")
         if self.file_size and is_stream(self.write):
@@ -150,7 +145,7 @@ class LiveOptions:
     @property
     def time_limit(self) -> float:
         """Return the seconds after which ``--seconds``, or ``-G`` with ``-W``, ends the capture, or 0 for no limit."""
-        all_periods = 0 if self.file_size else self.file_seconds * self.file_count
+        all_periods = 0 if self.file_size else round(self.file_seconds) * self.file_count
         return min(filter(None, [self.seconds, all_periods]), default=0)
 
     def print_interfaces(self) -> None:
@@ -210,7 +205,7 @@ class LiveOptions:
             round(self.file_size * 10**6),
             self.file_count,
             self.expression,
-            self.file_seconds,
+            round(self.file_seconds),
         )
         preload(modules)
         set_deadline()

@@ -12,6 +12,7 @@ import pytest
 
 from scapy_chitchat.capture.files import rotated
 from scapy_chitchat.capture.files.rotated import is_being_written, last_time, within
+from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support.capture_files import START_SECONDS, timed_pcap_bytes
 from tests.support.commands import run
 from tests.support.encapsulations import IPV4_PACKET
@@ -61,6 +62,14 @@ def test_last_time_of_a_missing_file_is_0():
 
 
 # --- within ---
+
+
+def test_within_keeps_an_early_file_that_was_extended_after_the_clocks_went_back():
+    for name, times in {"g-0200": [0, 9, 30], "g-0210": [10, 19], "g-0220": [20, 29]}.items():
+        with CaptureWriter(name) as writer:
+            for second in times:
+                writer.write(IPV4_PACKET, (START_SECONDS + second) * 10**9)
+    assert files_within(["g-0200", "g-0210", "g-0220"], start=25) == ["g-0200", "g-0220"]
 
 
 @every_naming_scheme

@@ -240,7 +240,7 @@ def test_folder_that_is_missing_after_the_capture_has_ended_is_accepted(capture)
 @needs_root
 def test_later_files_that_the_user_could_not_create_are_refused(capture):
     os.chmod(".", 0o755)
-    with pytest.raises(CaptureError, match="the user nobody"):
+    with pytest.raises(CaptureError, match="folder that exists and is writable by the user 'nobody'"):
         capture.start("%M", 60, account=NOBODY)
     assert os.listdir() == []
 

@@ -207,6 +207,8 @@ def test_filter_is_still_applied_after_a_missing_folder(path):
         ("'udp port 72800'", "'72800' is not a valid port"),
         ("net 10.0.0.1/8", "is not a network"),
         ("'vlan 7'", "'vlan' is not supported"),
+        ("'udp and ip proto \\udp'", "'proto' is not supported"),
+        ("udp prot 1 and host a.cap.example", "'prot' is unexpected"),
         ("'len>100'", "is not supported"),
         ("ip.addr == 10.0.0.2", "write 'host 10.0.0.2' instead"),
         ("ip.addr eq 10.0.0.2", "write 'host 10.0.0.2' instead"),
