@@ -4,6 +4,8 @@
     python -m tools.trust 1 1000
     python -m tools.trust 1 100 --blips
     python -m tools.trust 0 125 --reactions
+    python -m tools.trust 0 79 --partitions
+    python -m tools.trust 0 69 --during-page
     python -m tools.trust 1 100 --truncated
     python -m tools.trust 1 30 --healthy --outputs
     python -m tools.trust 1 40 --pages --outputs monitoring
@@ -25,8 +27,10 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import peer_skip_reason
+from tests.support.trust.during_page import DuringPageStory
 from tests.support.trust.outage_stories import MetastoreOutageStory, outage_or_rollout
 from tests.support.trust.outputs import OUTPUTS
+from tests.support.trust.partitions import PartitionStory
 from tests.support.trust.reactions import ReactionStory
 from tests.support.trust.stories import HealthyStory, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
@@ -43,6 +47,8 @@ def main() -> int:
     choose = partial(stories.add_argument, dest="kind", action="store_const", default=Story)
     choose("--blips", const=ShortFaultsStory, help="use stories with short, recurring faults on several nodes")
     choose("--reactions", const=ReactionStory, help="use stories in which an operator restarts nodes during a fault")
+    choose("--partitions", const=PartitionStory, help="check the events of partitions with two or three sides")
+    choose("--during-page", const=DuringPageStory, help="check that a page lasts, whatever else happens meanwhile")
     choose("--healthy", const=HealthyStory, help="use stories of 3 to 50 healthy nodes, half of them with a rollout")
     choose("--outages", const=MetastoreOutageStory, help="use stories in which the only metastore fails for minutes")
     choose("--pages", const=outage_or_rollout, help="use a mix of outages that must page and rollouts that must not")

@@ -25,10 +25,12 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
 from tests.support.commands import run
-from tests.support.diagnosing import diagnose_json
+from tests.support.diagnosing import diagnose_json, json_lines
+from tests.support.trust.during_page import DuringPageStory, page_mistakes
 from tests.support.trust.frames import SYN
 from tests.support.trust.judge import Judge, View, disagreements
 from tests.support.trust.outputs import mistakes_in
+from tests.support.trust.partitions import PartitionStory, partition_mistakes
 from tests.support.trust.reactions import ReactionStory, reaction_mistakes
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
@@ -66,8 +68,12 @@ def try_seed(
         results = []
         try:
             trial = _Trial(kind(seed), Path(temporary))
-            usual = trial.reaction_results() if isinstance(trial.story, ReactionStory) else trial.results()
-            views = trial.truncated_results() if truncated else usual
+            special = {
+                ReactionStory: trial.reaction_results,
+                PartitionStory: trial.partition_results,
+                DuringPageStory: trial.page_results,
+            }
+            views = trial.truncated_results() if truncated else special.get(type(trial.story), trial.results)()
             for result in trial.output_results(outputs, places) if outputs else views:
                 results.append(result)
                 if any(check == stop_at for check, _ in result.mistakes):
@@ -133,6 +139,27 @@ class _Trial:
             mistakes = list(reaction_mistakes(self.simulation, before, diagnose_json(path)))
             truth = self._truth(View([machine] if machine else story.machines), [*story.faults, *story.routine])
             yield Result(story.seed, name, mistakes, [str(path)], truth)
+
+    def partition_results(self):
+        story = self.story
+        captures = {"network": [write_simulated_capture(self.folder / "network.pcap", self.simulation.captured())]}
+        captures["one host per side"] = [
+            write_simulated_capture(self.folder / f"host{machine.number}.pcap", self.simulation.captured(machine))
+            for machine in (story.healthy[-1], *story.faulty)
+        ]
+        truth = self._truth(View(story.machines), [*story.faults, *story.routine])
+        for name, paths in captures.items():
+            events = json_lines(run("timeline", "--json", "--kind", "split", *paths).stdout)
+            entries = json_lines(run("diagnose", "--json", *paths).stdout)
+            mistakes = list(partition_mistakes(self.simulation, events, entries))
+            yield Result(story.seed, name, mistakes, list(map(str, paths)), truth)
+
+    def page_results(self):
+        story = self.story
+        name, machine = self.rng.choice([("network", None), ("host", story.healthy)])
+        path = write_simulated_capture(self.folder / f"{name}.pcap", self.simulation.captured(machine))
+        truth = self._truth(View([machine] if machine else story.machines), [*story.faults, *story.routine])
+        yield Result(story.seed, name, list(page_mistakes(self.simulation, path)), [str(path)], truth)
 
     def output_results(self, outputs, places):
         story = self.story

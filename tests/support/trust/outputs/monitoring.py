@@ -86,10 +86,22 @@ def alerts_over_time(capture, end):
     return {second: screen.alerts for second, screen in screens(capture.parent, _series(scrapes), scrapes, {}).items()}
 
 
+def pages_over_time(capture, story):
+    """Return the critical alerts at each scrape, if the ``exporters`` of a story take turns watching a capture."""
+    seconds = range(STEP, story.end - WARM_UP, STEP)
+    scrapes = {second: {} for second in seconds}
+    for started, stopped, instance in story.exporters:
+        scrapes.update(
+            _scrapes(capture, [second for second in seconds if started < second <= stopped], started, instance)
+        )
+    seen = screens(capture.parent, _series(scrapes), seconds, {})
+    return {second: _critical_alerts(screen) for second, screen in seen.items()}
+
+
 # --- what Prometheus stores ---
 
 
-def _scrapes(capture, seconds, started=0):
+def _scrapes(capture, seconds, started=0, instance="host-1"):
     """Yield each of these seconds of a capture, with the value of every series at that time.
 
     The exporter doesn't see the messages from before the second at which it ``started``.
@@ -104,7 +116,7 @@ def _scrapes(capture, seconds, started=0):
         for family in exporter._current_families(0, now):
             for sample in family.samples:
                 offset = start if sample.name == LAST_MESSAGE else 0
-                scrape[series_name(sample, "host-1")] = sample.value - offset
+                scrape[series_name(sample, instance)] = sample.value - offset
         yield second, scrape
 
 
