@@ -75,9 +75,11 @@ def incidents_of(episodes: Sequence[Episode], now: int, period: Period) -> Itera
             yield _incident(main, group, now)
 
 
-def _most_important_first(episode: Episode) -> tuple[bool, int, int]:
+def _most_important_first(episode: Episode) -> tuple[bool, int, int, int]:
     is_over = episode.until is not None
-    return is_over, SEVERITIES.index(_episode_severity(episode)), -episode.length
+    # What happened to one side, such as a restart, can stand for a split with two sides, but would hide a third one.
+    extra_sides = max(len(episode.sides or ()) - 2, 0)
+    return is_over, SEVERITIES.index(_episode_severity(episode)), -extra_sides, -episode.length
 
 
 def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:

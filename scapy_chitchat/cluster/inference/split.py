@@ -4,11 +4,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
+
+
+class Announcement(NamedTuple):
+    """The start of a partition in its events. Scripts pair events by ``since``, so all of them must agree on it."""
+
+    since: int
+    from_start: bool
 
 
 class Split(msgspec.Struct, eq=False):
@@ -40,8 +48,17 @@ class Split(msgspec.Struct, eq=False):
     """If this split took over from earlier ones, when the first of them began."""
     sequel: Split | None = None
     """The split that took over, if this one ended because its sides changed, or only some of them reconnected."""
+    announced: Announcement | None = None
+    """If this split continues one whose events have no end yet, how those described the start."""
+    has_end_event: bool = False
+    """Whether an event has said that the sides reconnected, although a side that had exited may come back cut off."""
     restarted_at: int = 0
     """When a side got its first successor, or 0 if none has, or if the successors have taken over since."""
+
+    @property
+    def start_in_events(self) -> Announcement:
+        """The start that this split's events report, which for a sequel is that of the original split."""
+        return self.announced or Announcement(self.since, self.from_start)
 
     @property
     def deaf_side(self) -> set[int]:

@@ -111,6 +111,7 @@ class Successors:
             are_strangers=False,
             lost_from=None if lost_from is None else by_size.index(groups[lost_from]),
             origin=earlier.origin or earlier.since,
+            announced=None if earlier.has_end_event else earlier.start_in_events,
         )
 
     def _lost_from(self, groups: list[set[int]], default: int | None) -> int | None:
