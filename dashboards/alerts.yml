@@ -38,24 +38,60 @@ groups:
           severity: warning
         annotations:
           summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is on the other side of a network partition, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
+      # The next three rules remember an outage for ChitchatMemberStaysDead. An exporter forgets it when it restarts, and
+      # may then be unable to tell the missing nodes from an old scale-down.
+      - record: chitchat:live_nodes
+        # The size of the cluster. "> 0" skips an exporter's first seconds, when it doesn't know who is alive yet.
+        expr: max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0
+      - record: chitchat:outage_forgotten
+        # Exists if there was an outage two minutes ago, and every exporter that reported it has disappeared or restarted.
+        expr: |
+          max by (cluster, exported_cluster) (chitchat_longest_outage_seconds offset 2m) > 0
+          unless on (cluster, exported_cluster) (
+            chitchat_longest_outage_seconds offset 2m > 0
+            and chitchat_longest_outage_seconds
+            unless on (instance) resets(chitchat_messages_total[2m]) > 0
+          )
+      - record: chitchat:live_nodes_in_forgotten_outage
+        # Exists until there is evidence that a forgotten outage is over. Its value is the size that a recovery must exceed.
+        expr: |
+          (
+            # Keep remembering while the cluster doesn't grow, and some node is still missing.
+            max_over_time(chitchat:live_nodes[2m]) <= chitchat:live_nodes_in_forgotten_outage
+            and on (cluster, exported_cluster) max_over_time(chitchat_problems{kind=~"dead|unreachable|alone"}[3m]) > 0
+          or
+            # Start with the smallest size from before the exporter's restart.
+            min_over_time(chitchat:live_nodes[3m] offset 2m) and chitchat:outage_forgotten
+          )
+          # Stop as soon as an exporter can time the outage itself.
+          unless on (cluster, exported_cluster) chitchat_longest_outage_seconds > 60
       - alert: ChitchatMemberStaysDead
-        # Kubernetes waits up to 300 s before it restarts a crashing pod, and we allow another 30 s for the start.
-        # min_over_time: a pod that was removed long ago looks like an outage while the rest of its role restarts.
-        # ALERTS: a restarted exporter counts from 0 again, so once the alert is firing, any outage keeps it firing.
-        # resets: it also can't tell a failed host from old scale-downs, so we ask whether there was an outage before.
-        # offset: resets misses an exporter that comes back with other labels, such as a new pod name. So we also look
-        # for one that is 4 to 8 minutes old, and another that disappeared while it was reporting an outage.
-        expr: >-
-          (max by (cluster, exported_cluster) (chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0)
-          or max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0
-          and on (instance, cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[8m]) > 0 and max_over_time(chitchat_longest_outage_seconds[5m]) == 0)
-          and on (instance) resets(chitchat_messages_total[8m]) > 0)
-          or max by (cluster, exported_cluster) (min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0
-          and on (instance, cluster, exported_cluster) (max_over_time(chitchat_longest_outage_seconds[5m]) == 0 and chitchat_longest_outage_seconds offset 4m unless chitchat_longest_outage_seconds offset 8m))
-          and on (cluster, exported_cluster) (last_over_time(chitchat_longest_outage_seconds[8m]) > 0 unless chitchat_longest_outage_seconds)
-          or max by (cluster, exported_cluster) (chitchat_longest_outage_seconds or chitchat_problems{kind=~"dead|unreachable",severity="problem"}) > 0
-          and on (cluster, exported_cluster) ALERTS{alertname="ChitchatMemberStaysDead",alertstate="firing"})
-          unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (max_over_time(chitchat_problems{kind="split"}[2m])) > 0
+        # Starting a page takes evidence of an outage, and ending it takes evidence of a recovery.
+        expr: |
+          (
+            # Start after 330 s of outage: Kubernetes waits up to 300 s before it restarts a pod, which then needs 30 s.
+            # The outage must also be five minutes old here, because an old scale-down can briefly look like a long one.
+            max by (cluster, exported_cluster) (
+              chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0
+            )
+          or
+            # Start if an outage was forgotten five minutes ago, and its nodes have been a problem ever since.
+            max by (cluster, exported_cluster) (
+              min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m])
+            ) > 0
+            and chitchat:live_nodes_in_forgotten_outage
+            and chitchat:live_nodes_in_forgotten_outage offset 5m
+          or
+            # Hold a page while there is any sign of an outage, however short, and whether or not it was forgotten.
+            max by (cluster, exported_cluster) (
+              chitchat_longest_outage_seconds > 0
+              or chitchat_problems{kind=~"dead|unreachable",severity="problem"} > 0
+              or chitchat:live_nodes_in_forgotten_outage
+            )
+            and on (cluster, exported_cluster) ALERTS{alertname="ChitchatMemberStaysDead",alertstate="firing"}
+          )
+          # Leave a partition to ChitchatSplit.
+          unless on (cluster, exported_cluster) max_over_time(chitchat_problems{kind="split"}[2m]) > 0
         keep_firing_for: 5m
         labels:
           severity: critical

@@ -1,14 +1,26 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Measures the longest current outage of a node or a whole role, which is what ChitchatMemberStaysDead pages for."""
+"""Measures the longest current outage of a node or a whole role, which is what ChitchatMemberStaysDead pages for.
+
+Starting a page takes evidence of an outage, and ending it takes evidence of a recovery. So an outage keeps counting
+here even if the diagnosis has since found a milder explanation for it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
+from scapy_chitchat.diagnosis.episode import Episode
+from scapy_chitchat.diagnosis.history import Outage
 from scapy_chitchat.diagnosis.outage_damage import Damage
 from scapy_chitchat.diagnosis.roles import Roles
 from scapy_chitchat.diagnosis.unread import is_unread
+
+_EARLY, _LATE = 30 * SECOND, 300 * SECOND
+"""The ages of an outage near the start and the end of the time that the alert waits for. Looking at only one moment
+isn't enough, because a slow scale-down or a restart of the remaining pod looks like an outage for a while."""
 
 
 def longest_outage(cluster: ClusterAssessment) -> int:
@@ -16,17 +28,66 @@ def longest_outage(cluster: ClusterAssessment) -> int:
     reach, now = cluster.facts.reach, cluster.facts.now
     roles = Roles(reach.past.members)
     loops = [reach.past.watched(*span) for span in roles.crash_loops(now) if not is_unread(*span, reach)]
-    return max([0, *loops, *_node_downtimes(cluster, Damage(roles, now, reach.past.lost_indexers))])
+    damage = Damage(roles, now, reach.past.lost_indexers)
 
-
-def _node_downtimes(cluster: ClusterAssessment, damage: Damage) -> Iterator[int]:
+    downtimes = list(_downtimes_despite_restart(cluster))
     for episode in (episode for incident in cluster.incidents for episode in incident.episodes):
-        if episode.until is not None or episode.severity != "problem":
+        if episode.until is None:
+            downtimes += _current_downtimes(episode, damage)
+            downtimes += _established_downtimes(episode, cluster, roles)
+    return max([0, *loops, *downtimes])
+
+
+def _current_downtimes(episode: Episode, damage: Damage) -> Iterator[int]:
+    """Yield the downtime of each node that is out, and that no scale-down can explain right now."""
+    if episode.severity != "problem":
+        return
+    if episode.is_ignored:
+        yield episode.length
+    for outage in episode.outages:
+        # Pods from several workloads that fail at once aren't a scale-down, but only if we saw that happen.
+        if outage.outcome == "gone" and (_was_seen_to_fail(outage, episode) or not damage.may_be_scale_down([outage])):
+            yield outage.length
+
+
+def _established_downtimes(episode: Episode, cluster: ClusterAssessment, roles: Roles) -> Iterator[int]:
+    """Yield the downtime of each node that no scale-down could explain while the alert was waiting.
+
+    Later events can't undo that. For example, searcher-1 is still down when searcher-2 crashes too, although the two
+    then look like a scale-down.
+    """
+    # If a Deployment got fewer new pods than it lost, we can't tell which of the old ones are still missing.
+    if any(outage.successor for outage in episode.outages):
+        return
+    for outage in episode.outages:
+        is_still_out = outage.outcome == "gone" and _was_seen_to_fail(outage, episode)
+        if not is_still_out or outage.end <= outage.since + _LATE:
             continue
-        if episode.is_ignored:
-            yield episode.length
-        for outage in episode.outages:
-            # Pods from several workloads that fail at once aren't a scale-down, but only if we saw that happen.
-            was_seen_to_fail = outage.member.lived and episode.kind in ("dead", "unreachable")
-            if outage.outcome == "gone" and (was_seen_to_fail or not damage.may_be_scale_down([outage])):
-                yield outage.length
+        lost_together = _lost_together(outage, cluster)
+        then = (Damage(roles, outage.since + age) for age in (_EARLY, _LATE))
+        if not any(damage.may_be_scale_down(lost_together) for damage in then):
+            yield outage.length
+
+
+def _was_seen_to_fail(outage: Outage, episode: Episode) -> bool:
+    return outage.member.lived and episode.kind in ("dead", "unreachable")
+
+
+def _lost_together(outage: Outage, cluster: ClusterAssessment) -> list[Outage]:
+    """Return the outages that began along with this one, except for short ones, such as those of a rollout."""
+    window = pause_threshold(cluster.facts.reach.interval)
+    simultaneous = (other for other in cluster.outages if abs(other.since - outage.since) <= window)
+    return [other for other in simultaneous if other.end > outage.since + _LATE]
+
+
+def _downtimes_despite_restart(cluster: ClusterAssessment) -> Iterator[int]:
+    """Yield the downtime of each node whose new run knows no peer, while the peers still list the old run."""
+    reach = cluster.facts.reach
+    # The outages are in order, so this keeps each node's last one.
+    before_start = {
+        outage.successor.node_id: outage
+        for outage in cluster.outages
+        if outage.successor and not outage.member.is_dropped
+    }
+    for node_id in reach.knows_nobody & before_start.keys():
+        yield reach.past.watched(max(before_start[node_id].since, reach.began), cluster.facts.now)

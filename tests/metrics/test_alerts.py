@@ -21,6 +21,7 @@ from tests.support.alerts import (
     MISSING,
     OUTAGE,
     SCRAPE_INTERVAL,
+    STALE,
     alert_rules,
     firing_alerts,
     last_minute,
@@ -320,6 +321,7 @@ def test_more_than_16_clusters_fire_the_flooded_alert(alerts_for):
 
 OUTAGE_SECONDS = 'chitchat_longest_outage_seconds{cluster="prod"}'
 DEAD_NODES = 'chitchat_problems{cluster="prod",kind="dead",severity="problem"}'
+LIVE_NODES = 'chitchat_members{cluster="prod",state="alive"}'
 
 
 @needs_promtool
@@ -342,6 +344,7 @@ def test_missing_nodes_only_page_after_a_restart_if_they_were_an_outage_before(t
     series = {
         OUTAGE_SECONDS: [outage] * 4 + [0] * 20,
         DEAD_NODES: [1] * 24,
+        LIVE_NODES: [4] * 24,
         'chitchat_messages_total{type="Syn"}': messages,
     }
     assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
@@ -354,7 +357,9 @@ def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_p
         return name.replace("{", f'{{pod="{pod}",')
 
     series = {
-        of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage],
+        of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage, STALE],
+        of_pod("old", LIVE_NODES): [4, 4, 4, 4 if last_outage else 5, STALE],
+        of_pod("new", LIVE_NODES): [MISSING] * (4 + delay) + [4 if last_outage else 5] * 20,
         of_pod("new", OUTAGE_SECONDS): [MISSING] * (4 + delay) + [0] * 20,
         of_pod("new", DEAD_NODES): [MISSING] * (4 + delay) + [1] * (14 - delay) + [0] * 6,
     }
@@ -366,6 +371,35 @@ def test_page_outlasts_a_restart_of_the_exporter_and_resolves_after_the_outage(t
     ten_minutes = [*range(0, 600, 30)]
     times = firing_alerts(tmp_path, {OUTAGE_SECONDS: ten_minutes + [0] * 4 + ten_minutes + [0] * 20})
     assert times["ChitchatMemberStaysDead"] == [f"{minute}m" for minute in range(6, 27)]
+
+
+def changing(before, after):
+    """Return a series that changes after 20 minutes, and ends after 35."""
+    return [before] * 40 + [after] * 30
+
+
+@needs_promtool
+@pytest.mark.parametrize(
+    ("change", "last_minute_paged"),
+    [
+        pytest.param({}, 34, id="nothing"),
+        pytest.param({LIVE_NODES: changing(4, 3)}, 34, id="the cluster shrinks"),
+        pytest.param({LIVE_NODES: changing(4, 5)}, 24, id="the cluster grows"),
+        pytest.param({DEAD_NODES.replace('"problem"', '"warning"'): changing(1, 0)}, 27, id="no node is missing"),
+    ],
+)
+def test_page_outlasts_an_exporter_that_forgets_the_outage_until_there_is_a_recovery(
+    tmp_path, change, last_minute_paged
+):
+    """The exporter restarts after ten minutes, and then takes the missing node for an old scale-down."""
+    series = {
+        OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 50,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 120), *range(50)],
+        DEAD_NODES.replace('"problem"', '"warning"'): changing(1, 1),
+        LIVE_NODES: changing(4, 4),
+    }
+    times = firing_alerts(tmp_path, series | change)["ChitchatMemberStaysDead"]
+    assert times == [f"{minute}m" for minute in range(6, last_minute_paged + 1)]
 
 
 @needs_promtool

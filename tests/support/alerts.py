@@ -43,14 +43,21 @@ SCRAPE_INTERVAL = 30
 LAST_MESSAGE = "chitchat_last_message_timestamp_seconds"
 OUTAGE = "chitchat_longest_outage_seconds"
 MISSING = math.nan
+STALE = math.inf
+"""Stands for the marker that Prometheus stores when a series disappears."""
 
 Series = dict[str, list[float]]
 """One value per scrape for each time series, by a name such as ``chitchat_members{state='dead'}``."""
 
 
 @cache
-def alert_rules() -> list[dict[str, Any]]:
+def all_rules() -> list[dict[str, Any]]:
+    """Return the alerts and the recording rules."""
     return [rule for group in yaml.safe_load(ALERTS_FILE.read_text("utf-8"))["groups"] for rule in group["rules"]]
+
+
+def alert_rules() -> list[dict[str, Any]]:
+    return [rule for rule in all_rules() if "alert" in rule]
 
 
 def scrape_capture(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[list[Family]]:
@@ -121,12 +128,12 @@ def firing_alerts(folder: Path, stored: Series) -> dict[str, list[str]]:
 
     promtool can only check expectations, so we tell it to expect no alerts at all and read its complaints.
     """
-    expressions = " ".join(rule["expr"] for rule in alert_rules())
+    expressions = " ".join(rule["expr"] for rule in all_rules())
     used_series = {name: values for name, values in stored.items() if name.partition("{")[0] in expressions}
     test = {
         "interval": f"{SCRAPE_INTERVAL}s",
         "input_series": [
-            {"series": name, "values": " ".join("_" if math.isnan(value) else f"{value:.6f}" for value in values)}
+            {"series": name, "values": " ".join(map(_in_promtool_notation, values))}
             for name, values in used_series.items()
         ],
         "alert_rule_test": [
@@ -142,6 +149,12 @@ def firing_alerts(folder: Path, stored: Series) -> dict[str, list[str]]:
         times_by_alert[name].append(time)
     assert times_by_alert or result.returncode == 0, output
     return times_by_alert
+
+
+def _in_promtool_notation(value: float) -> str:
+    if math.isnan(value):
+        return "_"
+    return "stale" if value == STALE else f"{value:.6f}"
 
 
 def run_rule_test(folder: Path, test: dict[str, Any]) -> subprocess.CompletedProcess[str]:

@@ -13,7 +13,7 @@ from math import inf
 from typing import NamedTuple
 
 from tests.support import ROOT
-from tests.support.alerts import alert_rules, run_rule_test
+from tests.support.alerts import all_rules, run_rule_test
 
 DASHBOARD = json.loads((ROOT / "dashboards" / "chitchat.json").read_text("utf-8"))
 STAT_PANELS = {panel["title"]: panel for panel in DASHBOARD["panels"] if panel["type"] == "stat"}
@@ -74,7 +74,7 @@ def _displayed(title, value):
 
 def _evaluate(folder, series, queries, seconds):
     """Return the result of each query at each second, as promtool prints it when it was told to expect nothing."""
-    used = " ".join([*queries, *(rule["expr"] for rule in alert_rules())])
+    used = " ".join([*queries, *(rule["expr"] for rule in all_rules())])
     test = {
         "interval": f"{STEP}s",
         "input_series": [

@@ -27,7 +27,8 @@ def page() -> Iterator[str]:
 
     for group in yaml.safe_load(RULES_FILE.read_text("utf-8"))["groups"]:
         yield f"## {group['name']}"
-        yield table(("alert", "severity", "for", "summary"), map(_row, group["rules"]))
+        alerts = [rule for rule in group["rules"] if "alert" in rule]
+        yield table(("alert", "severity", "for", "summary"), map(_row, alerts))
 
 
 def _row(rule: dict[str, Any]) -> tuple[str, ...]:

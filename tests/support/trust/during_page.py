@@ -42,6 +42,7 @@ class DuringPageStory(Story):
         self._janitor = self._new_machine("janitor", "deployment")
         for machine in self.machines:
             self._start(machine, self._rng.uniform(0, 5))
+        self._spare = self._new_machine("reader", "stateful")
         self.healthy = self._searchers[0]
         self.exporters = [(0, inf, "host-1")]
         """When each run of the exporter starts and stops, in seconds of the capture, and its ``instance`` label."""
@@ -86,7 +87,7 @@ class DuringPageStory(Story):
         elif self.event == "scale-down":
             self._scale_down(last if last.pod_at(at) else self._workers[1], at)
         elif self.event == "scale-up":
-            self._start(self._new_machine("searcher" if last.pod_at(at) else "reader", "stateful"), at)
+            self._start(self._spare, at)
         elif self.event == "rollout":
             running = [machine for machine in (last, self._workers[1]) if machine not in self.faulty]
             for index, machine in enumerate(running):
