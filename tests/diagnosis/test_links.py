@@ -70,6 +70,20 @@ def findings(*links, **facts):
 
 
 @pytest.mark.parametrize(
+    ("deaf_at", "direction"),
+    [
+        pytest.param(0, "from b to a", id="never deaf"),
+        pytest.param(89, "from b to a", id="deaf until ten rounds before the last loss"),
+        pytest.param(90, "from a to b", id="deaf since then"),
+    ],
+)
+def test_silent_receiver_is_only_blamed_for_not_reading_if_it_was_recently_deaf(deaf_at, direction):
+    outcomes = [replace(outcome, returned=0, is_unread=False) for outcome in link("ab", [LOST] * 60).outcomes]
+    (episode,) = episodes(Link("a", "b", outcomes, deaf_at=deaf_at * SECOND), *healthy_links())
+    assert direction in episode.words(episode).text
+
+
+@pytest.mark.parametrize(
     ("requests", "expected"),
     [
         pytest.param([LOST, FAST, FAST] * 10, ["lossy ab"], id="ten losses"),

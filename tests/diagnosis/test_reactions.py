@@ -8,8 +8,7 @@ import pytest
 
 from scapy_chitchat import read_messages, sent_messages
 from scapy_chitchat.metrics.tally import Tally
-from tests.support import PCAPS
-from tests.support.commands import json_output_of, output_of, run
+from tests.support.commands import json_output_of, output_of
 from tests.support.diagnosing import diagnose_json, diagnose_text
 from tests.support.trust.reactions import ongoing
 
@@ -77,9 +76,3 @@ def test_crashed_observers_do_not_raise_the_phi_of_healthy_nodes_in_the_state():
     (state,) = json_output_of("state", "--json", "--at", "+24", recording("dead-observer-phi"))
     replicas = [replica for observer in state["observers"] for replica in observer["replicas"]]
     assert max(replica["phi"] or 0 for replica in replicas if replica["node_id"] in SURVIVORS) < 3
-
-
-def test_syns_in_two_captures_count_once_even_without_a_shared_syn_ack(tmp_path):
-    whole, syns = PCAPS / "quickwit-healthy.pcap.gz", tmp_path / "syns.pcapng"
-    run("read", "--type", "Syn", "-w", syns, whole)
-    assert len(list(sent_messages(read_messages([whole, syns])))) == len(list(read_messages(whole)))

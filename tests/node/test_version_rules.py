@@ -48,6 +48,7 @@ RULES = {
     "8: an expired lease is not": ("a~ b c", "expired=1, -b", "4/4 c3", "0/4 a1~ c3"),
     "8: a plain key's version proves no expiry": ("a~ b c", "expired=2, -b", "4/5 c3 a5~", "0/5 a1~ c3"),
     "9: the newest key is resent": ("a1 b2 c3", "-c", "4/5 a1 b5", "4/5 a1 b2"),
+    "9: wherever it is in the list": ("a5 b2 c6", "-c", "7/8 b2 a8", "7/8 b2 a5"),
     "9: and renumbered if we chose every version": ("a b c", "-c", "4/5 a1 b5", None),
     "9: which lasts through other edits": ("a b c", "-c, d", "4/6 a1 b5 d6", None),
     "9: until the user chooses a version": ("a b c", "-c, d4, e5", "4/7 a1 b5 d6 e7", "4/7 a1 b2 d4 e5"),

@@ -118,3 +118,35 @@ def test_identical_ack_a_second_later_is_not_taken_for_a_missing_copy():
     copies = Copies()
     assert copies.detect(sighting_at(ms=0)) is False
     assert copies.detect(sighting_at(ms=1000)) is False
+
+
+# --- Syns that are in two captures ---
+
+
+def test_syns_in_two_captures_count_once_even_without_a_shared_syn_ack():
+    sent = ScriptedGossip().rounds(4)
+    syns = [sighting_of(message, delay_ms=0.01, capture=1) for message in sent if type_of(message) == "Syn"]
+    corrected, _ = correct_sightings(sorted_by_time(sent + syns), ("whole.pcap", "syns.pcap"))
+    assert endpoints_and_data(corrected) == endpoints_and_data(sent)
+
+
+@pytest.mark.parametrize(
+    ("rounds", "moved_types", "are_copies"),
+    [
+        pytest.param(1, {"Syn"}, False, id="one round, as where a capture is cut"),
+        pytest.param(2, {"Syn"}, True, id="two rounds"),
+        pytest.param(2, {"Syn", "SynAck"}, False, id="both captures have SynAcks, as with the links of a bond"),
+    ],
+)
+def test_identical_syns_in_two_captures_are_only_copies_if_nothing_else_explains_them(rounds, moved_types, are_copies):
+    gossip = ScriptedGossip()
+    gossip.round(A, C)
+    sightings = [sighting_of(message, capture=index % 2) for index, message in enumerate(gossip.sent)]
+    for _ in range(rounds):
+        gossip.now += 100 * MS
+        gossip.round(A, B, B)
+        # A round has two Syns, and then a SynAck and an Ack for each of them.
+        for message, is_second in zip(gossip.sent[-6:], [False, True, False, False, True, True], strict=True):
+            sightings.append(sighting_of(message, capture=int(is_second and type_of(message) in moved_types)))
+    corrected, _ = correct_sightings(sightings, ("one.pcap", "other.pcap"))
+    assert (len(corrected) < len(sightings)) == are_copies

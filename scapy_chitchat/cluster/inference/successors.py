@@ -6,10 +6,10 @@ A node that restarts behind a firewall knows only itself, so partitions.py would
 1. Once a side has no live member left, its *successors* are the live nodes that appeared after the split began, and
    that have the name of one of its members, or a new name from the same Deployment.
 2. A successor has *joined* another side if they hear each other. It then belongs to that side.
-3. A successor that hasn't joined yet gets ten rounds to do so. Meanwhile, the split isn't over.
-4. After that, the successors take over their side if the network is what keeps them out: at least three requests
-   between them and the other sides are provably lost, or the others hear them but they are deaf. Otherwise the split
-   has ended, and something else may be wrong, such as their seeds.
+3. A successor that hasn't joined yet gets up to fifteen rounds to do so. Meanwhile, the split isn't over.
+4. From the tenth round on, the successors take over their side if the network is what keeps them out: at least three
+   requests between them and the other sides are provably lost, or the others hear them but they are deaf. Otherwise
+   the split has ended, and something else may be wrong, such as their seeds.
 5. A node is *deaf* if, over ten rounds, its heartbeat increases by less than two per round, and less than half as fast
    as the fastest node's. A heartbeat increases once per round, and once for each message that the node reads.
 6. If the successors have new names, the direction has changed, a third side was cured, or the restart took 30 seconds,

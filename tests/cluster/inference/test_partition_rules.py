@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Pins the rules in cluster/inference/partitions.py for sequels and their events, and for nodes that are new.
+
+Times are in seconds, and it is now 100. test_partitions.py checks the events on real captures.
+"""
+
+import msgspec
+import pytest
+
+from scapy_chitchat.cluster.base.units import SECOND
+from tests.support.described_cluster import NOW, DescribedCluster, Run, exited
+
+A_B_C_RECONNECTED = {"a": Run("b c", "d"), "b": Run("a c", "d"), "c": Run("a b", "d")}
+
+
+def updated(runs, sides="", lost=(), **fields):
+    """Return a cluster after one update. If there are ``sides``, a split between them has been going on since 20 s."""
+    cluster = DescribedCluster(runs, lost)
+    if sides:
+        cluster.splits._ongoing.append(cluster.split(sides, **fields))
+    cluster.splits.update(NOW * SECOND)
+    return cluster
+
+
+def events_of(cluster):
+    """Return each event as in "a b | c from 20 to 100"."""
+    texts = []
+    for event in cluster.events:
+        since = "the start" if event.from_start else event.since // SECOND
+        until = "" if event.until is msgspec.UNSET else f" to {event.until // SECOND}"
+        texts.append(f"{' | '.join(map(' '.join, event.sides))} from {since}{until}")
+    return texts
+
+
+@pytest.mark.parametrize(
+    ("third_side", "expected"),
+    [
+        pytest.param(Run("", "a b c"), "a b c | d from 20", id="it is still cut off"),
+        pytest.param(Run("", "a b c", last_rise=98.5), "a b c | d from 20", id="it was seen within two rounds"),
+        pytest.param(Run("", "a b c", last_rise=98), "a b | c | d from 20 to 100", id="it has just exited"),
+        pytest.param(exited(60), "a b | c | d from 20 to 100", id="it exited earlier"),
+    ],
+)
+def test_partial_cure_only_announces_a_side_that_is_still_running(third_side, expected):
+    assert events_of(updated(A_B_C_RECONNECTED | {"d": third_side}, "a b | c | d")) == [expected]
+
+
+def test_partition_ends_without_a_sequel_if_all_sides_reconnect():
+    cluster = updated({"a": Run("b c"), "b": Run("a c"), "c": Run("a b")}, "a | b | c")
+    assert events_of(cluster) == ["a | b | c from 20 to 100"]
+    (split,) = cluster.splits.since(0)
+    assert (split.has_healed, split.sequel) == (True, None)
+
+
+def test_sequel_of_a_partition_from_before_the_capture_says_so_too():
+    cluster = updated(A_B_C_RECONNECTED | {"d": Run("", "a b c")}, "a b | c | d", from_start=True)
+    assert events_of(cluster) == ["a b c | d from the start"]
+
+
+@pytest.mark.parametrize(("third_side", "since"), [(Run("", "a b c"), 20), (exited(60), 110)])
+def test_later_sequels_keep_the_original_start_unless_an_event_has_ended_it(third_side, since):
+    cluster = updated(A_B_C_RECONNECTED | {"d": third_side}, "a b | c | d")
+    (sequel,) = cluster.splits._ongoing
+    later = cluster.successors.sequel(sequel, sequel.groups, since=110 * SECOND)
+    assert (later.start_in_events.since, later.origin) == (since * SECOND, 20 * SECOND)
+
+
+def test_successor_with_a_long_downtime_is_announced_with_the_original_start():
+    runs = {"a": Run("b"), "b": Run("a"), "c": exited(30), "c2": Run(since=70)}
+    assert events_of(updated(runs, "a b | c", lost=[("c2", "a", 80)] * 3)) == ["a b | c from 20"]
+
+
+@pytest.mark.parametrize(
+    ("third_side", "expected"),
+    [
+        pytest.param(Run("", "a b c"), [None, 100], id="it is still cut off"),
+        pytest.param(exited(95), [100], id="it has been down since before the cure"),
+    ],
+)
+def test_sequel_is_only_shown_if_its_other_side_has_been_running(third_side, expected):
+    cluster = updated(A_B_C_RECONNECTED | {"d": third_side}, "a b | c | d")
+    splits = list(cluster.splits.since(0))
+    assert [split.until and split.until // SECOND for split in splits] == expected
+    assert (splits[-1].sequel is not None) == (len(splits) == 2)
+
+
+@pytest.mark.parametrize(
+    ("runs", "until"),
+    [
+        pytest.param({"c": exited(90)}, None, id="silent for ten rounds"),
+        pytest.param({"c": exited(89)}, 89 * SECOND, id="silent for longer"),
+        pytest.param({"c": exited(89), "c2": Run(since=95)}, None, id="its successor may yet join"),
+    ],
+)
+def test_partition_is_shown_as_over_once_only_one_side_is_left(runs, until):
+    (split,) = updated({"a": Run("b"), "b": Run("a"), **runs}, "a b | c").splits.since(0)
+    assert split.until == until
+
+
+def test_node_that_is_too_new_for_the_snapshots_does_not_connect_the_sides_of_a_one_way_partition():
+    """The deaf node's last digest is from before it could have heard of d."""
+    runs = {"a": Run("c d"), "c": Run("", "a", last_digest=95), "d": Run("a c", since=80)}
+    assert events_of(updated(runs, "a | c", lost_from=0)) == []
+
+
+@pytest.mark.parametrize(
+    ("hears", "started", "expected"),
+    [
+        pytest.param("a b", 11, ["a b | c from 11"], id="it started during the capture"),
+        pytest.param("a b", 10, ["a b | c from the start"], id="it may be older"),
+        pytest.param("d", 11, [], id="it doesn't hear them either"),
+    ],
+)
+def test_node_that_the_others_have_never_heard_is_only_cut_off_if_it_hears_them(hears, started, expected):
+    runs = {"a": Run("b"), "b": Run("a"), "c": Run(hears, since=started), "d": exited(5)}
+    assert events_of(updated(runs)) == expected
+
+
+def test_node_whose_digests_are_not_captured_is_not_assumed_to_hear_the_others():
+    runs = {"a": Run("b"), "b": Run("a"), "c": Run(last_digest=None), "d": Run("c")}
+    assert events_of(updated(runs)) == []
