@@ -37,7 +37,7 @@ for words, code in (["-w", ""], 2), (["--as-captured", "-w", ""], 1), ([], 1):
 
 PAIR_TWICE = """
 import sys
-from tests.wire.test_pairing import pair_messages, syn, syn_ack
+from tests.support.pairing import pair_messages, syn, syn_ack
 assert syn_ack(version=0).answers(syn(0))
 print("before sr", file=sys.stderr)
 for _ in range(2):
@@ -48,10 +48,13 @@ for _ in range(2):
 def run_with_renamed(library, name, folder, *arguments, files="**/*.py"):
     """Run Python with a copy of a library in which a name has changed, and check that it succeeds."""
     copy = Path(shutil.copytree(library.__path__[0], folder / library.__name__))
+    renamed = 0
     for path in copy.glob(files):
         text, count = re.subn(rf"\b{name}\b", f"{name}_renamed", path.read_text("utf-8"))
         if count:
             path.write_text(text, "utf-8")
+        renamed += count
+    assert renamed, f"{library.__name__} no longer has {name}, so check whether we still rely on it"
     environment = os.environ | {"PYTHONPATH": str(folder)}
     result = subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, capture_output=True, text=True)
     assert result.returncode == 0, result.stderr
