@@ -61,12 +61,14 @@ class DescribedCluster:
             self.number(label): self._observer(label, run) for label, run in runs.items() if run.last_digest is not None
         }
         owners = SimpleNamespace(lives=lives, live=lambda _: self.live, idle=SimpleNamespace(watched=_time_between))
-        pairs = [(self.number(sender), self.number(receiver), _losing_pair(time)) for sender, receiver, time in lost]
+        self._pairs = [
+            (self.number(sender), self.number(receiver), _losing_pair(time)) for sender, receiver, time in lost
+        ]
         self.splits = Splits(
             observers,
             owners,
             timing=SimpleNamespace(interval=SECOND),
-            recent_pairs=SimpleNamespace(at=lambda _: pairs),
+            recent_pairs=SimpleNamespace(at=lambda _: self._pairs),
             ids=self.ids,
             clock=SimpleNamespace(time=NOW * SECOND, began=0, frame=1),
             emit=lambda _kind, _node, **fields: self.events.append(SimpleNamespace(**fields)),
@@ -82,6 +84,12 @@ class DescribedCluster:
         heartbeats |= dict.fromkeys(self.group(f"{label} {run.hears}"), _HEARTBEAT)
         digest = digest_columns({number: Entry(heartbeat=heartbeat) for number, heartbeat in heartbeats.items()})
         return SimpleNamespace(last_digest=digest, last_digest_at=nanoseconds(run.last_digest))
+
+    def answer(self, one, other, at):
+        """Record that two nodes have answered each other's requests."""
+        back = SimpleNamespace(answered_at=nanoseconds(at))
+        pair = SimpleNamespace(outcomes=[], answered_at=nanoseconds(at), back=back)
+        self._pairs.append((self.number(one), self.number(other), pair))
 
     def number(self, label):
         return self._labels.index(label)

@@ -20,7 +20,7 @@ pytestmark = [
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(len(PLOTS)), 15, 38, 42], ids=lambda seed: f"{seed} {PLOTS[seed % len(PLOTS)]}"
+    "seed", [*range(len(PLOTS)), 15, 38, 42, 63], ids=lambda seed: f"{seed} {PLOTS[seed % len(PLOTS)]}"
 )
 def test_split_events_pair_up_and_agree_with_the_diagnosis(seed, tmp_path):
     failures = [str(result) for result in try_seed(seed, tmp_path, PartitionStory) if result.mistakes]

@@ -49,7 +49,9 @@ class Split(msgspec.Struct, eq=False):
     sequel: Split | None = None
     """The split that took over, if this one ended because its sides changed, or only some of them reconnected."""
     announced: Announcement | None = None
-    """If this split continues one whose events have no end yet, how those described the start."""
+    """The start that its events report, if that isn't its own. A sequel keeps the start of the original split."""
+    unreported_merge: Split | None = None
+    """The split that this one is left over from, until we know whether the side that didn't reconnect is running."""
     has_end_event: bool = False
     """Whether an event has said that the sides reconnected, although a side that had exited may come back cut off."""
     restarted_at: int = 0
@@ -57,7 +59,7 @@ class Split(msgspec.Struct, eq=False):
 
     @property
     def start_in_events(self) -> Announcement:
-        """The start that this split's events report, which for a sequel is that of the original split."""
+        """The start that this split's events report."""
         return self.announced or Announcement(self.since, self.from_start)
 
     @property

@@ -87,6 +87,7 @@ class Successors:
             split.groups = [group | side for group, side in zip(split.groups, sides, strict=True)]
             return None
         split.end_with_one_side(exited)
+        split.has_healed = not restarted  # all the successors have joined another side
         return self.sequel(split, groups, max(started, exited), mute_side)
 
     def may_still_join(self, split: Split) -> bool:
