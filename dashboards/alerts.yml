@@ -44,13 +44,19 @@ groups:
         # The size of the cluster. "> 0" skips an exporter's first seconds, when it doesn't know who is alive yet.
         expr: max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0
       - record: chitchat:outage_forgotten
-        # Exists if there was an outage two minutes ago, and every exporter that reported it has disappeared or restarted.
+        # Exists if there was an outage two minutes ago, and every exporter that reported it has restarted or been
+        # replaced. Some exporter has to be answering now, or a failed scrape would look like that.
         expr: |
-          max by (cluster, exported_cluster) (chitchat_longest_outage_seconds offset 2m) > 0
+          max by (cluster, exported_cluster) (
+            chitchat_longest_outage_seconds offset 2m > 0
+            # An exporter that saw the outage end before it went away had nothing to forget.
+            unless (last_over_time(chitchat_longest_outage_seconds[2m]) == 0 unless chitchat_longest_outage_seconds)
+          )
+          and on (cluster, exported_cluster) chitchat_longest_outage_seconds
           unless on (cluster, exported_cluster) (
             chitchat_longest_outage_seconds offset 2m > 0
             and chitchat_longest_outage_seconds
-            unless on (instance) resets(chitchat_messages_total[2m]) > 0
+            unless on (instance) resets(chitchat_messages_total[3m]) > 0
           )
       - record: chitchat:live_nodes_in_forgotten_outage
         # Exists until there is evidence that a forgotten outage is over. Its value is the size that a recovery must exceed.
@@ -75,12 +81,13 @@ groups:
               chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0
             )
           or
-            # Start if an outage was forgotten five minutes ago, and its nodes have been a problem ever since.
+            # Start if an outage was recently forgotten, and some missing node has been a problem for five minutes,
+            # although no exporter could time its outage.
             max by (cluster, exported_cluster) (
               min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m])
             ) > 0
-            and chitchat:live_nodes_in_forgotten_outage
-            and chitchat:live_nodes_in_forgotten_outage offset 5m
+            and max_over_time(chitchat:outage_forgotten[6m])
+            unless on (cluster, exported_cluster) max_over_time(chitchat_longest_outage_seconds[5m]) > 0
           or
             # Hold a page while there is any sign of an outage, however short, and whether or not it was forgotten.
             max by (cluster, exported_cluster) (

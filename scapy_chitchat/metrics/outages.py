@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from scapy_chitchat.cluster.base.pod_names import deployment_of
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
@@ -21,6 +22,8 @@ from scapy_chitchat.diagnosis.unread import is_unread
 _EARLY, _LATE = 30 * SECOND, 300 * SECOND
 """The ages of an outage near the start and the end of the time that the alert waits for. Looking at only one moment
 isn't enough, because a slow scale-down or a restart of the remaining pod looks like an outage for a while."""
+_PAGED = 345 * SECOND
+"""By this age, an outage has started its page: the alert waits for 330 s, and is evaluated every 15 s."""
 
 
 def longest_outage(cluster: ClusterAssessment) -> int:
@@ -56,12 +59,12 @@ def _established_downtimes(episode: Episode, cluster: ClusterAssessment, roles: 
     Later events can't undo that. For example, searcher-1 is still down when searcher-2 crashes too, although the two
     then look like a scale-down.
     """
-    # If a Deployment got fewer new pods than it lost, we can't tell which of the old ones are still missing.
+    # If a role got fewer new nodes than it lost, we can't tell which of the old ones are still missing.
     if any(outage.successor for outage in episode.outages):
         return
     for outage in episode.outages:
         is_still_out = outage.outcome == "gone" and _was_seen_to_fail(outage, episode)
-        if not is_still_out or outage.end <= outage.since + _LATE:
+        if not is_still_out or outage.end <= outage.since + _LATE or _has_newer_pod(outage, cluster):
             continue
         lost_together = _lost_together(outage, cluster)
         then = (Damage(roles, outage.since + age) for age in (_EARLY, _LATE))
@@ -73,11 +76,19 @@ def _was_seen_to_fail(outage: Outage, episode: Episode) -> bool:
     return outage.member.lived and episode.kind in ("dead", "unreachable")
 
 
+def _has_newer_pod(outage: Outage, cluster: ClusterAssessment) -> bool:
+    """Return whether the Deployment has started a pod since. It may be the replacement, whichever exit it followed."""
+    deployment = deployment_of(outage.member.node_id)
+    newer = (member for member in cluster.facts.reach.past.members if member.first > outage.since)
+    return bool(deployment) and any(deployment_of(member.node_id) == deployment for member in newer)
+
+
 def _lost_together(outage: Outage, cluster: ClusterAssessment) -> list[Outage]:
-    """Return the outages that began along with this one, except for short ones, such as those of a rollout."""
+    """Return this outage, and those that began along with it, unless they were announced or too short to page."""
     window = pause_threshold(cluster.facts.reach.interval)
-    simultaneous = (other for other in cluster.outages if abs(other.since - outage.since) <= window)
-    return [other for other in simultaneous if other.end > outage.since + _LATE]
+    others = (other for other in cluster.outages if other.member is not outage.member and not other.member.announced)
+    simultaneous = (other for other in others if abs(other.since - outage.since) <= window)
+    return [outage, *(other for other in simultaneous if other.end > outage.since + _PAGED)]
 
 
 def _downtimes_despite_restart(cluster: ClusterAssessment) -> Iterator[int]:

@@ -344,7 +344,6 @@ def test_missing_nodes_only_page_after_a_restart_if_they_were_an_outage_before(t
     series = {
         OUTAGE_SECONDS: [outage] * 4 + [0] * 20,
         DEAD_NODES: [1] * 24,
-        LIVE_NODES: [4] * 24,
         'chitchat_messages_total{type="Syn"}': messages,
     }
     assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
@@ -358,8 +357,6 @@ def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_p
 
     series = {
         of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage, STALE],
-        of_pod("old", LIVE_NODES): [4, 4, 4, 4 if last_outage else 5, STALE],
-        of_pod("new", LIVE_NODES): [MISSING] * (4 + delay) + [4 if last_outage else 5] * 20,
         of_pod("new", OUTAGE_SECONDS): [MISSING] * (4 + delay) + [0] * 20,
         of_pod("new", DEAD_NODES): [MISSING] * (4 + delay) + [1] * (14 - delay) + [0] * 6,
     }
@@ -400,6 +397,33 @@ def test_page_outlasts_an_exporter_that_forgets_the_outage_until_there_is_a_reco
     }
     times = firing_alerts(tmp_path, series | change)["ChitchatMemberStaysDead"]
     assert times == [f"{minute}m" for minute in range(6, last_minute_paged + 1)]
+
+
+@needs_promtool
+def test_forgotten_outage_starts_a_page_even_if_the_cluster_grows_meanwhile(tmp_path):
+    series = {
+        OUTAGE_SECONDS: [60] * 4 + [0] * 20,
+        DEAD_NODES: [1] * 24,
+        LIVE_NODES: [4] * 10 + [5] * 14,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 104), *range(20)],
+    }
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][0] == "7m"
+
+
+@needs_promtool
+def test_failed_scrape_just_after_the_cure_does_not_hold_the_page(tmp_path):
+    """Another node was scaled down meanwhile, so the cluster is no larger than during the outage."""
+
+    def with_failed_scrape(values):
+        return [*values[:22], STALE, *values[23:]]
+
+    series = {
+        OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 30,
+        DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+        LIVE_NODES: [4] * 50,
+    }
+    series = {name: with_failed_scrape(values) for name, values in series.items()}
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
 
 
 @needs_promtool

@@ -50,11 +50,29 @@ ROWS = {
         [*restarted_lifetimes("indexer-0", (105, 500)), *searchers(None, 100)],
         900,
     ),
+    "it recovers just after paging": ([*restarted_lifetimes("indexer-0", (100, 446)), *searchers(None, 100)], 900),
+    "the other one announced its shutdown": (
+        [lifetime("indexer-0"), lifetime("indexer-1", until=100, announced=97), *searchers(None, 100)],
+        0,
+    ),
     "they don't fail at once": ([*restarted_lifetimes("indexer-0", (106, 500)), *searchers(None, 100)], 0),
-    "a scale-down during a rollout": ([*restarted_lifetimes("indexer-0", (100, 399)), *searchers(None, 100)], 0),
+    "a scale-down during a rollout": ([*restarted_lifetimes("indexer-0", (100, 445)), *searchers(None, 100)], 0),
     "a Deployment gets fewer pods than it lost": (
         [worker("b", until=100), worker("c", until=100), worker("d", since=500)],
         0,
+    ),
+    "it loses another pod before it gets a new one": (
+        [
+            *restarted_lifetimes("db-0", (100, 600)),
+            worker("b", until=100),
+            worker("c", until=520),
+            worker("d", since=600),
+        ],
+        0,
+    ),
+    "it gets no new pod": (
+        [*restarted_lifetimes("db-0", (100, 600)), worker("b", until=100), worker("c")],
+        900,
     ),
     "the pods went before the exporter started": (
         [lifetime("searcher-0"), lifetime("searcher-1", until=1, lived=False), lifetime("searcher-2", until=500)],
