@@ -44,19 +44,23 @@ groups:
         # The size of the cluster. "> 0" skips an exporter's first seconds, when it doesn't know who is alive yet.
         expr: max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0
       - record: chitchat:outage_forgotten
-        # Exists if there was an outage two minutes ago, and every exporter that reported it has restarted or been
-        # replaced. Some exporter has to be answering now, or a failed scrape would look like that.
+        # Exists for about three minutes after the exporters that were reporting an outage have restarted or been replaced.
         expr: |
           max by (cluster, exported_cluster) (
-            chitchat_longest_outage_seconds offset 2m > 0
-            # An exporter that saw the outage end before it went away had nothing to forget.
-            unless (last_over_time(chitchat_longest_outage_seconds[2m]) == 0 unless chitchat_longest_outage_seconds)
+            # An exporter reported an outage two to three minutes ago,
+            last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
+            # and didn't see it end before it restarted or went away.
+            unless last_over_time(
+              (chitchat_longest_outage_seconds unless on (instance) resets(chitchat_messages_total[4m]) > 0)[195s:15s]
+            ) == 0
           )
+          # Some exporter is answering now. Otherwise, a failed scrape would look like a restart.
           and on (cluster, exported_cluster) chitchat_longest_outage_seconds
+          # No exporter that reported the outage has kept running since, as its message counter would show.
           unless on (cluster, exported_cluster) (
-            chitchat_longest_outage_seconds offset 2m > 0
+            last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
             and chitchat_longest_outage_seconds
-            unless on (instance) resets(chitchat_messages_total[3m]) > 0
+            unless on (instance) chitchat_messages_total < last_over_time(chitchat_messages_total[75s] offset 2m)
           )
       - record: chitchat:live_nodes_in_forgotten_outage
         # Exists until there is evidence that a forgotten outage is over. Its value is the size that a recovery must exceed.
@@ -86,7 +90,7 @@ groups:
             max by (cluster, exported_cluster) (
               min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m])
             ) > 0
-            and max_over_time(chitchat:outage_forgotten[6m])
+            and max_over_time(chitchat:outage_forgotten[5m])
             unless on (cluster, exported_cluster) max_over_time(chitchat_longest_outage_seconds[5m]) > 0
           or
             # Hold a page while there is any sign of an outage, however short, and whether or not it was forgotten.

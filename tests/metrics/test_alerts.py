@@ -411,6 +411,31 @@ def test_forgotten_outage_starts_a_page_even_if_the_cluster_grows_meanwhile(tmp_
 
 
 @needs_promtool
+@pytest.mark.parametrize(("missed_scrapes", "pages"), [(5, True), (7, False)])
+def test_forgotten_outage_starts_a_page_if_the_exporter_was_down_for_less_than_three_minutes(
+    tmp_path, missed_scrapes, pages
+):
+    gap = [STALE] * missed_scrapes
+    series = {
+        OUTAGE_SECONDS: [60] * 4 + gap + [0] * 20,
+        DEAD_NODES: [1] * 4 + gap + [1] * 20,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 104), *gap, *range(20)],
+    }
+    assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
+
+
+@needs_promtool
+def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_path):
+    series = {
+        OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 30,
+        DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+        LIVE_NODES: [4] * 50,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 122), *range(28)],
+    }
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
+
+
+@needs_promtool
 def test_failed_scrape_just_after_the_cure_does_not_hold_the_page(tmp_path):
     """Another node was scaled down meanwhile, so the cluster is no larger than during the outage."""
 

@@ -55,7 +55,7 @@ class DescribedCluster:
         self._labels = list(runs)
         self.ids = [ChitchatId(run.name or label.rstrip("0123456789"), 1, "") for label, run in runs.items()]
         self.events = []
-        lives = dict(enumerate(map(_life, runs.values())))
+        self.lives = lives = dict(enumerate(map(_life, runs.values())))
         self.live = {number: lives[number] for number, run in enumerate(runs.values()) if run.is_live}
         observers = {
             self.number(label): self._observer(label, run) for label, run in runs.items() if run.last_digest is not None

@@ -67,9 +67,12 @@ def test_side_that_is_silent_at_a_partial_cure_is_reported_once_it_resumes_or_is
     assert events_of(cluster) == [expected]
 
 
-def test_end_that_follows_another_end_event_does_not_repeat_its_start():
-    (sequel,) = partly_cured(exited(60)).splits._ongoing
-    assert sequel.start_in_events.since == 97 * SECOND
+def test_side_that_resumes_after_the_end_event_is_announced_once_with_a_new_start():
+    cluster = partly_cured(exited(60))
+    cluster.lives[cluster.number("d")].last_rise = NOW * SECOND
+    for second in NOW + 1, NOW + 2:
+        cluster.splits.update(second * SECOND)
+    assert events_of(cluster) == ["a b | c | d from 20 to 97", "a b c | d from 97"]
 
 
 @pytest.mark.parametrize(("reported", "offset"), [(11, MILLISECOND), (12, 0)])
