@@ -111,7 +111,7 @@ def run_shell_command(command: str, expected_lines: list[str]) -> None:
     """Run a command with the shell variables that earlier ones have set. Exit if it fails or its output is wrong."""
     print("$", command, flush=True)
     if command.endswith(UNTIL_CTRL_C):
-        seconds = 16 if " -C " in command else 8  # the page goes on to diagnose the rotated files, which needs more
+        seconds = 16 if "ring/" in command else 8  # the page goes on to diagnose this folder, which needs more
         command = f"timeout --preserve-status --signal INT {seconds} {command}"
     script = f"set -a -o pipefail; . ./variables\n{command}\ncode=$?; export -p >variables; exit $code"
     output_file = Path("printed")

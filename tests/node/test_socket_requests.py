@@ -68,7 +68,7 @@ def test_syn_only_passes_for_a_response_in_scripts_that_set_the_source(udp_recei
     with GossipSocket("127.0.0.1:0") as sock:
         request = syn_to(udp_receiver.port)
         if has_own_source:
-            request.sport = sock.ins.getsockname()[1]
+            request.src, request.sport = sock.ins.getsockname()
         udp_receiver.socket.sendto(syn_bytes("test"), sock.ins.getsockname())
         assert (sock.sr1(request, **BRIEFLY) is not None) == is_paired
 

@@ -401,7 +401,10 @@ def read_blocked_on_terminal(start):
     controller, terminal = unix_module("pty").openpty()
     process = start("read {unhealthy} -w out", stdout=terminal, stderr=terminal)
     os.close(terminal)
-    os.read(controller, 1)
+    # Each message is printed before it's saved, so only the second line shows that the file has a packet.
+    printed = b""
+    while printed.count(b"\n") < 2:
+        printed += os.read(controller, 1)
     return process, controller
 
 
