@@ -42,6 +42,7 @@ RULES = {
     "6: or is collected": ("L b", "b!, -b, gc=3 c", "3/4 L1 c4", None),
     "7: a removal resets nodes": ("a b", "-a", "3/3 b2", None),
     "7: even that of a tombstone": ("a b", "a!, c, -a", "5/5 b2 c4", None),
+    "7: a tombstone can't linger if a live key goes too": ("a~ b c", "b!, -b -c", "5/6 a6~", "0/6 a1~"),
     "7: the user's own reset is enough": ("a b", "-b gc=5", "5/3 a1", None),
     "8: a running lease is resent": ("a~ b c", "-b", "4/5 c3 a5~", "0/5 a1~ c3"),
     "8: even one at last_gc_version": ("a b", "-a c5~ gc=5", "5/6 b2 c6~", "5/6 b2 c5~"),

@@ -64,11 +64,14 @@ def test_last_time_of_a_missing_file_is_0():
 # --- within ---
 
 
-def test_within_keeps_an_early_file_that_was_extended_after_the_clocks_went_back():
+@pytest.mark.parametrize("ends_with_drop_count", [False, True])
+def test_within_keeps_an_early_file_that_was_extended_after_the_clocks_went_back(ends_with_drop_count):
     for name, times in {"g-0200": [0, 9, 30], "g-0210": [10, 19], "g-0220": [20, 29]}.items():
         with CaptureWriter(name) as writer:
             for second in times:
                 writer.write(IPV4_PACKET, (START_SECONDS + second) * 10**9)
+            if ends_with_drop_count:
+                writer.statistics(1, (START_SECONDS + times[-1]) * 10**9)
     assert files_within(["g-0200", "g-0210", "g-0220"], start=25) == ["g-0200", "g-0220"]
 
 

@@ -55,6 +55,20 @@ def test_list_interfaces_option_prints_numbered_interfaces(command):
     assert "1. lo" in run(command, "-D").stdout.splitlines()
 
 
+@pytest.mark.parametrize(
+    ("limits", "expected"),
+    [
+        pytest.param({}, 0, id="-G alone"),
+        pytest.param({"file_count": 3}, 180, id="-W counts the periods"),
+        pytest.param({"file_count": 3, "file_size": 1}, 0, id="with -C, -W is the size of the ring"),
+        pytest.param({"file_count": 3, "seconds": 179}, 179, id="--seconds comes first"),
+        pytest.param({"file_count": 3, "seconds": 181}, 180, id="--seconds comes too late"),
+    ],
+)
+def test_timed_rotation_ends_at_the_first_limit(limits, expected):
+    assert LiveOptions(write="%H%M.pcapng", file_seconds=60, **limits).time_limit == expected
+
+
 # --- trouble on the network ---
 
 

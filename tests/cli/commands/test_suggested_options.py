@@ -7,13 +7,18 @@ The options come from the commands' declarations, so a new one has to be either 
 import html
 import re
 import shlex
+from contextlib import nullcontext
+from unittest.mock import Mock
 
 import pytest
 
+from scapy_chitchat import read_messages
+from scapy_chitchat.capture import Counters
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.cli.commands import diagnose
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions
+from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.cli.options.shared import ReadingOptions
 from scapy_chitchat.cluster import Settings
 from tests.support import PCAPS
@@ -115,6 +120,16 @@ def test_suggested_watch_repeats_every_option_that_it_takes(monkeypatch):
     given = shared_options("diagnose", "watch", ["--local", "--as-given"])  # the latter is only for files
     run("diagnose", *words(given))
     assert repeated_in(*suggested, given) == given
+
+
+@pytest.mark.parametrize(("rotation", "has_offsets"), [([], True), (["-C", 1], False), (["-G", 60], False)])
+def test_live_diagnosis_suggests_dates_if_its_first_file_may_be_replaced(monkeypatch, capture, rotation, has_offsets):
+    source = Mock(counters=Counters(), failure=None, losses=list, is_interrupted=False)
+    source.messages.return_value = read_messages(capture)
+    monkeypatch.setattr(LiveOptions, "open", lambda *_: nullcontext(source))
+    found = suggestions("diagnose", "-i", "eth0", "-w", "saved.pcapng", *rotation)
+    times = re.findall(r"--since (\S+)", " ".join(found))
+    assert {time.startswith("+") for time in times} == {has_offsets}
 
 
 def test_suggested_timeline_shows_a_death_at_the_time_that_the_threshold_implies():
