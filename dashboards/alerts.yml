@@ -40,19 +40,39 @@ groups:
           summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is on the other side of a network partition, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
       # The next three rules remember an outage for ChitchatMemberStaysDead. An exporter forgets it when it restarts, and
       # may then be unable to tell the missing nodes from an old scale-down.
-      - record: chitchat:live_nodes
-        # The size of the cluster. "> 0" skips an exporter's first seconds, when it doesn't know who is alive yet.
-        expr: max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0
+      - record: chitchat:untimed_outage
+        # Exists if an outage has gone on for five minutes after an exporter's restart. This is enough to start a page.
+        expr: |
+          max by (cluster, exported_cluster) (
+            # A missing node has been a problem for five minutes,
+            min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m]) > 0
+            and on (instance, cluster, exported_cluster) (
+              # and the exporter can't time its outage.
+              max_over_time(chitchat_longest_outage_seconds[5m]) == 0
+              and (
+                # It did report an outage before that, and has restarted,
+                max_over_time(chitchat_longest_outage_seconds[8m]) > 0
+                and on (instance) resets(chitchat_messages_total[8m]) > 0
+              or
+                # or it's four to eight minutes old, and has replaced an exporter that was reporting one.
+                (chitchat_longest_outage_seconds offset 4m unless chitchat_longest_outage_seconds offset 8m)
+                and on (cluster, exported_cluster) (
+                  last_over_time(chitchat_longest_outage_seconds[8m]) > 0 unless chitchat_longest_outage_seconds
+                )
+              )
+            )
+          )
       - record: chitchat:outage_forgotten
         # Exists for about three minutes after the exporters that were reporting an outage have restarted or been replaced.
         expr: |
           max by (cluster, exported_cluster) (
             # An exporter reported an outage two to three minutes ago,
             last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
-            # and didn't see it end before it restarted or went away.
-            unless last_over_time(
-              (chitchat_longest_outage_seconds unless on (instance) resets(chitchat_messages_total[4m]) > 0)[195s:15s]
-            ) == 0
+            # and didn't see it end, which looks like a drop to 0 without a restart.
+            unless last_over_time((
+              chitchat_longest_outage_seconds == 0 and max_over_time(chitchat_longest_outage_seconds[75s]) > 0
+              unless on (instance) resets(chitchat_messages_total[75s]) > 0
+            )[195s:15s])
           )
           # Some exporter is answering now. Otherwise, a failed scrape would look like a restart.
           and on (cluster, exported_cluster) chitchat_longest_outage_seconds
@@ -67,11 +87,13 @@ groups:
         expr: |
           (
             # Keep remembering while the cluster doesn't grow, and some node is still missing.
-            max_over_time(chitchat:live_nodes[2m]) <= chitchat:live_nodes_in_forgotten_outage
+            max by (cluster, exported_cluster) (max_over_time(chitchat_members{state="alive"}[2m]) > 0)
+            <= chitchat:live_nodes_in_forgotten_outage
             and on (cluster, exported_cluster) max_over_time(chitchat_problems{kind=~"dead|unreachable|alone"}[3m]) > 0
           or
-            # Start with the smallest size from before the exporter's restart.
-            min_over_time(chitchat:live_nodes[3m] offset 2m) and chitchat:outage_forgotten
+            # Start with the smallest size from before the restart. "> 0" skips an exporter's first seconds.
+            min_over_time((max by (cluster, exported_cluster) (chitchat_members{state="alive"}) > 0)[3m:15s] offset 2m)
+            and chitchat:outage_forgotten
           )
           # Stop as soon as an exporter can time the outage itself.
           unless on (cluster, exported_cluster) chitchat_longest_outage_seconds > 60
@@ -85,13 +107,8 @@ groups:
               chitchat_longest_outage_seconds > 330 and min_over_time(chitchat_longest_outage_seconds[5m]) > 0
             )
           or
-            # Start if an outage was recently forgotten, and some missing node has been a problem for five minutes,
-            # although no exporter could time its outage.
-            max by (cluster, exported_cluster) (
-              min_over_time(chitchat_problems{kind=~"dead|unreachable",severity="problem"}[5m])
-            ) > 0
-            and max_over_time(chitchat:outage_forgotten[5m])
-            unless on (cluster, exported_cluster) max_over_time(chitchat_longest_outage_seconds[5m]) > 0
+            # Start if an exporter restarted during an outage, and can no longer time it.
+            chitchat:untimed_outage
           or
             # Hold a page while there is any sign of an outage, however short, and whether or not it was forgotten.
             max by (cluster, exported_cluster) (

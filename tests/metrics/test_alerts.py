@@ -356,7 +356,7 @@ def test_missing_nodes_page_if_a_replaced_exporter_last_reported_an_outage(tmp_p
         return name.replace("{", f'{{pod="{pod}",')
 
     series = {
-        of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage, STALE],
+        of_pod("old", OUTAGE_SECONDS): [30, 30, 30, last_outage],
         of_pod("new", OUTAGE_SECONDS): [MISSING] * (4 + delay) + [0] * 20,
         of_pod("new", DEAD_NODES): [MISSING] * (4 + delay) + [1] * (14 - delay) + [0] * 6,
     }
@@ -411,26 +411,37 @@ def test_forgotten_outage_starts_a_page_even_if_the_cluster_grows_meanwhile(tmp_
 
 
 @needs_promtool
-@pytest.mark.parametrize(("missed_scrapes", "pages"), [(5, True), (7, False)])
-def test_forgotten_outage_starts_a_page_if_the_exporter_was_down_for_less_than_three_minutes(
-    tmp_path, missed_scrapes, pages
-):
-    gap = [STALE] * missed_scrapes
+@pytest.mark.parametrize(
+    ("outage", "messages"),
+    [
+        pytest.param([60] * 4 + [STALE] * 4, [*range(100, 104), *[STALE] * 4], id="slow restart"),
+        pytest.param([0, 30, 60], [10, 11, 12], id="restart soon after the first start"),
+        pytest.param([0] * 4 + [30, 60], [*range(100, 103), 10, 11, 12], id="outage between two restarts"),
+    ],
+)
+def test_outage_from_before_a_restart_of_the_exporter_starts_a_page(tmp_path, outage, messages):
     series = {
-        OUTAGE_SECONDS: [60] * 4 + gap + [0] * 20,
-        DEAD_NODES: [1] * 4 + gap + [1] * 20,
-        'chitchat_messages_total{type="Syn"}': [*range(100, 104), *gap, *range(20)],
+        OUTAGE_SECONDS: outage + [0] * 20,
+        DEAD_NODES: [value if value is STALE else 1 for value in outage] + [0] + [1] * 19,
+        'chitchat_messages_total{type="Syn"}': [*messages, *range(0, 400, 20)],
     }
-    assert ("ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)) == pages
+    assert "ChitchatMemberStaysDead" in firing_alerts(tmp_path, series)
 
 
 @needs_promtool
-def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_path):
+@pytest.mark.parametrize(
+    "messages",
+    [
+        pytest.param([*range(100, 122), *range(28)], id="the only restart"),
+        pytest.param([*range(200, 215), *range(100, 107), *range(28)], id="the second restart"),
+    ],
+)
+def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_path, messages):
     series = {
         OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 30,
         DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
         LIVE_NODES: [4] * 50,
-        'chitchat_messages_total{type="Syn"}': [*range(100, 122), *range(28)],
+        'chitchat_messages_total{type="Syn"}': messages,
     }
     assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
 

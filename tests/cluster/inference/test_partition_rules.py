@@ -67,12 +67,30 @@ def test_side_that_is_silent_at_a_partial_cure_is_reported_once_it_resumes_or_is
     assert events_of(cluster) == [expected]
 
 
-def test_side_that_resumes_after_the_end_event_is_announced_once_with_a_new_start():
-    cluster = partly_cured(exited(60))
-    cluster.lives[cluster.number("d")].last_rise = NOW * SECOND
-    for second in NOW + 1, NOW + 2:
-        cluster.splits.update(second * SECOND)
-    assert events_of(cluster) == ["a b | c | d from 20 to 97", "a b c | d from 97"]
+@pytest.mark.parametrize(
+    ("resumed", "expected"),
+    [
+        pytest.param(Run("", "a b c", awake_since=87), ["a b c | d from 60"], id="it is still cut off"),
+        pytest.param(Run("", "a b c", awake_since=89), [], id="it hasn't had time to catch up"),
+        pytest.param(Run("", since=87), ["a b c | d from 60"], id="it has restarted, and can't find anyone"),
+    ],
+)
+def test_side_that_resumes_after_the_end_event_only_gets_another_event_if_it_stays_cut_off(resumed, expected):
+    cluster = updated(A_B_C_RECONNECTED | {"d": resumed}, "a b c | d", since=60, has_end_event=True)
+    cluster.splits.update((NOW + 1) * SECOND)  # which mustn't repeat the event
+    assert events_of(cluster) == expected
+
+
+def test_side_that_reconnects_after_the_end_event_does_not_get_a_second_one():
+    runs = {node: Run("a b c d") for node in "abcd"}
+    cluster = updated(runs, "a b c | d", since=60, has_end_event=True)
+    assert cluster.splits._ended[0].has_healed
+    assert events_of(cluster) == []
+
+
+def test_partial_cure_with_an_exited_side_counts_as_the_end_event_of_its_sequel():
+    (sequel,) = partly_cured(exited(60)).splits._ongoing
+    assert (sequel.has_end_event, sequel.start_in_events.since) == (True, 97 * SECOND)
 
 
 @pytest.mark.parametrize(("reported", "offset"), [(11, MILLISECOND), (12, 0)])
