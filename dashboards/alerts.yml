@@ -68,10 +68,10 @@ groups:
           max by (cluster, exported_cluster) (
             # An exporter reported an outage two to three minutes ago,
             last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
-            # and didn't see it end, which looks like a drop to 0 without a restart.
+            # and didn't see it end, which looks like a drop to 0 without a restart. 135s allows for a failed scrape.
             unless last_over_time((
-              chitchat_longest_outage_seconds == 0 and max_over_time(chitchat_longest_outage_seconds[75s]) > 0
-              unless on (instance) resets(chitchat_messages_total[75s]) > 0
+              chitchat_longest_outage_seconds == 0 and max_over_time(chitchat_longest_outage_seconds[135s]) > 0
+              unless on (instance) resets(chitchat_messages_total[135s]) > 0
             )[195s:15s])
           )
           # Some exporter is answering now. Otherwise, a failed scrape would look like a restart.

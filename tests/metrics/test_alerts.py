@@ -447,6 +447,17 @@ def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_
 
 
 @needs_promtool
+def test_recovery_that_follows_failed_scrapes_ends_the_page_although_the_exporter_then_restarts(tmp_path):
+    series = {
+        OUTAGE_SECONDS: [*range(0, 600, 30)] + [STALE] * 2 + [0] * 28,
+        DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+        LIVE_NODES: [4] * 50,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 123), *range(27)],
+    }
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
+
+
+@needs_promtool
 def test_failed_scrape_just_after_the_cure_does_not_hold_the_page(tmp_path):
     """Another node was scaled down meanwhile, so the cluster is no larger than during the outage."""
 
