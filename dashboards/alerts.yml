@@ -78,7 +78,7 @@ groups:
           and on (cluster, exported_cluster) chitchat_longest_outage_seconds
           # No exporter that reported the outage has kept running since, as its message counter would show.
           unless on (cluster, exported_cluster) (
-            last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
+            max_over_time(chitchat_longest_outage_seconds[135s] offset 2m) > 0
             and chitchat_longest_outage_seconds
             unless on (instance) chitchat_messages_total < last_over_time(chitchat_messages_total[75s] offset 2m)
           )

@@ -447,6 +447,23 @@ def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_
 
 
 @needs_promtool
+def test_exporter_that_is_down_at_the_cure_does_not_hold_the_page_if_another_one_saw_it(tmp_path):
+    def of_host(host, series):
+        return {name.replace("{", f'{{instance="{host}",'): values for name, values in series.items()}
+
+    steady = {
+        OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 30,
+        DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+        LIVE_NODES: [4] * 50,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 150)],
+    }
+    restarted = steady | {'chitchat_messages_total{type="Syn"}': [*range(100, 120), *range(30)]}
+    restarted = {name: [*values[:20], STALE, *values[21:]] for name, values in restarted.items()}
+    series = of_host("a", steady) | of_host("b", restarted)
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
+
+
+@needs_promtool
 def test_recovery_that_follows_failed_scrapes_ends_the_page_although_the_exporter_then_restarts(tmp_path):
     series = {
         OUTAGE_SECONDS: [*range(0, 600, 30)] + [STALE] * 2 + [0] * 28,
