@@ -17,7 +17,7 @@ from fsspec.implementations.memory import MemoryFileSystem
 
 from scapy_chitchat import CaptureError, read_messages
 from scapy_chitchat.capture import CaptureFile, expand
-from scapy_chitchat.capture.files.remote import cause_of, remote_entries
+from scapy_chitchat.capture.files.remote import cause_of, remote_entries, storage_and_path
 from tests.support.capture_files import write_datagrams
 from tests.support.commands import run
 from tests.support.packets import SYN
@@ -135,3 +135,9 @@ def test_remote_folder_includes_a_capture_whose_first_compressed_block_is_large(
     path = write_datagrams(tmp_path / "gossip.1.lz4", [SYN, *noise])
     path.write_bytes(lz4.frame.compress(path.read_bytes(), block_size=lz4.frame.BLOCKSIZE_MAX4MB))
     assert expand([f"{base_url}/"]) == [f"{base_url}/gossip.1.lz4"]
+
+
+@pytest.mark.parametrize("folder", ["http://127.0.0.1", "https://127.0.0.1", "memory://captures"])
+def test_two_colons_in_a_url_stay_part_of_the_file_name(folder):
+    _, path = storage_and_path(f"{folder}/gossip-fd00::2.pcap")
+    assert path.endswith("/gossip-fd00::2.pcap")

@@ -60,6 +60,7 @@ def test_list_interfaces_option_prints_numbered_interfaces(command):
     [
         pytest.param({}, 0, id="-G alone"),
         pytest.param({"file_count": 3}, 180, id="-W counts the periods"),
+        pytest.param({"file_count": 1440}, 86_400, id="which can be more than a ring has files"),
         pytest.param({"file_count": 3, "file_size": 1}, 0, id="with -C, -W is the size of the ring"),
         pytest.param({"file_count": 3, "seconds": 179}, 179, id="--seconds comes first"),
         pytest.param({"file_count": 3, "seconds": 181}, 180, id="--seconds comes too late"),
