@@ -64,12 +64,15 @@ def test_state_shows_a_change_that_is_resent_but_never_arrives():
 SURVIVORS = ("indexer-2", "metastore-0", "searcher-0", "searcher-1")
 
 
-def test_crashed_observers_do_not_raise_the_phi_of_healthy_nodes_in_the_metrics():
+def test_crashed_observers_do_not_raise_the_phi_of_healthy_nodes_in_the_metrics_or_at_a_glance():
     tally = Tally()
     for message in sent_messages(read_messages(recording("dead-observer-phi"))):
         tally.take(message)
     (figures,) = tally.cluster.figures(tally.last)
     assert {node.node_id for node in figures.nodes if node.phi < 3} == set(SURVIVORS)
+    (glances,) = tally.cluster.glance().values()
+    verdicts = [verdict for glance in glances for verdict in glance.judged if verdict.subject.node_id in SURVIVORS]
+    assert max(verdict.phi or 0 for verdict in verdicts) < 3
 
 
 def test_crashed_observers_do_not_raise_the_phi_of_healthy_nodes_in_the_state():
