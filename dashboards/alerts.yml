@@ -68,8 +68,12 @@ groups:
           max by (cluster, exported_cluster) (
             # An exporter reported an outage two to three minutes ago,
             last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
-            # and didn't see it end, which looks like a drop to 0 without a restart. 135s allows for a failed scrape.
+            # and didn't see it end, which looks like a drop to 0 without a restart.
             unless last_over_time((
+              chitchat_longest_outage_seconds == 0 and max_over_time(chitchat_longest_outage_seconds[75s]) > 0
+              unless on (instance) resets(chitchat_messages_total[75s]) > 0
+            or
+              # The drop takes longer to show if a scrape has failed.
               chitchat_longest_outage_seconds == 0 and max_over_time(chitchat_longest_outage_seconds[135s]) > 0
               unless on (instance) resets(chitchat_messages_total[135s]) > 0
             )[195s:15s])
@@ -78,7 +82,13 @@ groups:
           and on (cluster, exported_cluster) chitchat_longest_outage_seconds
           # No exporter that reported the outage has kept running since, as its message counter would show.
           unless on (cluster, exported_cluster) (
-            max_over_time(chitchat_longest_outage_seconds[135s] offset 2m) > 0
+            (
+              last_over_time(chitchat_longest_outage_seconds[75s] offset 2m) > 0
+            or
+              # It may have seen the end a little earlier than the one that restarted.
+              max_over_time(chitchat_longest_outage_seconds[135s] offset 2m) > 0
+              unless on (instance) resets(chitchat_messages_total[255s]) > 0
+            )
             and chitchat_longest_outage_seconds
             unless on (instance) chitchat_messages_total < last_over_time(chitchat_messages_total[75s] offset 2m)
           )

@@ -446,11 +446,37 @@ def test_restart_of_the_exporter_just_after_the_cure_does_not_hold_the_page(tmp_
     assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
 
 
+def of_host(host, series):
+    return {name.replace("{", f'{{instance="{host}",'): values for name, values in series.items()}
+
+
+@needs_promtool
+def test_page_outlasts_a_rolling_restart_of_the_exporters(tmp_path):
+    series = {}
+    for host, restart in {"a": 20, "b": 23, "c": 26}.items():
+        reported = {
+            OUTAGE_SECONDS: [*range(0, 30 * restart, 30)] + [0] * (50 - restart),
+            DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+            LIVE_NODES: [4] * 50,
+            'chitchat_messages_total{type="Syn"}': [*range(100, 100 + restart), *range(50 - restart)],
+        }
+        series |= of_host(host, reported)
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "24m"
+
+
+@needs_promtool
+def test_page_ends_if_a_restarted_exporter_times_the_outage_and_sees_it_end(tmp_path):
+    series = {
+        OUTAGE_SECONDS: [*range(0, 510, 30), 30, 60, 90] + [0] * 30,
+        DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
+        LIVE_NODES: [4] * 50,
+        'chitchat_messages_total{type="Syn"}': [*range(100, 117), *range(33)],
+    }
+    assert firing_alerts(tmp_path, series)["ChitchatMemberStaysDead"][-1] == "14m"
+
+
 @needs_promtool
 def test_exporter_that_is_down_at_the_cure_does_not_hold_the_page_if_another_one_saw_it(tmp_path):
-    def of_host(host, series):
-        return {name.replace("{", f'{{instance="{host}",'): values for name, values in series.items()}
-
     steady = {
         OUTAGE_SECONDS: [*range(0, 600, 30)] + [0] * 30,
         DEAD_NODES.replace('"problem"', '"warning"'): [1] * 50,
