@@ -178,6 +178,19 @@ class Roles:
         highest = self.highest_pod(member, time)
         return highest is not None and highest > number
 
+    def higher_pods(self, member: Lifetime) -> list[Lifetime]:
+        """Return the generations that have run in the same StatefulSet with a higher pod number."""
+        workload, number = self.pod(member)
+        if number is None:
+            return []
+        pods = (pod for pod in self._members if pod.lived and self.pod(pod).workload == workload)
+        return [pod for pod in pods if (self.pod(pod).number or 0) > number]
+
+    def gaps_in_workload(self, member: Lifetime) -> list[Span]:
+        """Return the past periods in which a generation's workload had no pod in service."""
+        served = union(span for _, span in self._spans_by_workload[self.pod(member).workload])
+        return [(stopped, resumed) for (_, stopped), (resumed, _) in pairwise(served)]
+
     def _unserved(self, services: Iterable[str], since: int, until: int) -> int:
         """Return for how long, between two times, none of these services had a node."""
         served = []
