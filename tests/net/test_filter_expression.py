@@ -62,6 +62,29 @@ def test_random_expressions_select_the_same_datagrams_as_tcpdump():
             assert expected == past_the_kernel, text
 
 
+@needs_programs("tcpdump")
+@pytest.mark.parametrize(
+    "text",
+    ["udp or sctp", "not igmp", "esp or vrrp or stp", "port 7280 or sctp port 7282", "ip6 or rarp host 10.0.0.1"],
+)
+def test_protocols_that_cannot_carry_gossip_match_nothing_as_in_tcpdump(text):
+    flows = {frame_of(*flow): flow for flow in FLOWS}
+    capture = pcap_bytes(flows, linktype=ETHERNET)
+    output = subprocess.run(["tcpdump", "-r", "-", "-w", "-", text], input=capture, capture_output=True, check=True)
+    assert selected(Expression(text)) == [flows[frame.data] for frame in frames_in(output.stdout)]
+
+
+@pytest.mark.parametrize("text", ["udp or ah", "udp or igmp[0] = 17", "sctp>1"])
+def test_ah_and_tests_of_other_protocols_contents_are_still_unsupported(text):
+    with pytest.raises(ValueError, match="is not supported"):
+        Expression(text)
+
+
+def test_supported_protocol_in_the_wrong_place_is_not_called_unsupported():
+    with pytest.raises(ValueError, match="'sctp' is unexpected"):
+        Expression("udp sctp")
+
+
 def test_random_text_is_either_a_filter_or_gets_a_sentence():
     random = Random(2)
     pieces = [*"()!&|/:.-%[\0\udcff٣²é", " ", "9" * 5000, " host ", " net ", " port ", " or ", "0x"]
