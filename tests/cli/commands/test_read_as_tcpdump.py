@@ -12,6 +12,8 @@ from scapy.layers.l2 import Dot1Q, Ether
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture.address_filter import End
+from scapy_chitchat.cli.options.expression import split_off_filter
+from tests.support.call_counts import count_calls
 from tests.support.capture_files import ETHERNET, RAW_IP, pcap_bytes, timed_pcap_bytes
 from tests.support.commands import output_of, run
 from tests.support.encapsulations import ETHERNET_FRAME, link_type_frames
@@ -194,6 +196,35 @@ def test_missing_captures_that_do_not_resemble_a_filter_do_not_stop_the_others(p
     assert (result.returncode, result.stdout) == (1, output_of("read", path))
 
 
+@pytest.mark.parametrize(
+    "words", ["10.0.0.1 10.0.0.2", "at 12:30:00", "from 10.0.0.2 b.pcap", "port 7280/udp b.pcap", "hots logs/7280/udp"]
+)
+def test_missing_captures_named_after_addresses_or_ports_do_not_stop_the_others(path, words):
+    result = run("read", path, *words.split())
+    assert (result.returncode, result.stdout) == (1, output_of("read", path))
+
+
+@pytest.mark.parametrize("words", ["'' host 10.0.0.2", "'' '' 'host 10.0.0.2'"])
+def test_empty_argument_before_a_filter_is_reported(path, words):
+    result = run("read", path, *shlex.split(words))
+    assert result.returncode == 1
+    assert "empty" in result.stderr
+
+
+def test_standard_input_is_read_before_a_filter_with_a_comparison(path):
+    result = run("read", path, "-", "host 10.0.0.2 or ip[6:2] & 0x1fff != 0", stdin=path.read_bytes())
+    assert (result.returncode, len(result.stdout.splitlines())) == (0, 4)
+
+
+@pytest.mark.parametrize("last", ["b.pcap", "ring"])
+def test_work_of_telling_files_from_a_filter_is_proportional_to_the_arguments(last):
+    def calls(count):
+        words = ["a.pcap", *(f"ring{number}" for number in range(count)), last]
+        return count_calls(lambda: split_off_filter(words, if_unsupported=""))
+
+    assert calls(100) < 2.2 * calls(50)
+
+
 def test_filter_is_still_applied_after_a_missing_folder(path):
     result = run("read", path, "monday", "host", "10.0.0.2")
     assert (result.returncode, result.stdout) == (1, output_of("read", path, "host 10.0.0.2"))
@@ -217,6 +248,16 @@ def test_filter_is_still_applied_after_a_missing_folder(path):
         ("hosts 10.0.0.2", "'hosts' doesn't start a filter"),
         ("'source host 10.0.0.2'", "'source' doesn't start a filter"),
         ("UDP port 7280", "'UDP' is unexpected"),
+        ("from 10.0.0.2", "'from' doesn't start a filter"),
+        ("'from 10.0.0.2'", "'from' doesn't start a filter"),
+        ("monday to fd00::2 port 7280", "'to' doesn't start a filter"),
+        ("subnet 10.0.0.1/8", "'subnet' doesn't start a filter"),
+        ("port 7280/udp", "'7280/udp' is not a valid port"),
+        ("'host 10.0.0.2 and port 7280/UDP'", "'7280/UDP' is not a valid port"),
+        ("upd port 7280 ''", "'upd' doesn't start a filter"),
+        ("ip.addr == ''", "is a Wireshark display filter"),
+        ("upd portrange 7280 - 7290", "'upd' doesn't start a filter"),
+        ("- 'len > 100'", "'len' is not supported"),
     ],
 )
 def test_bad_filter_after_the_files_stops_the_command_before_it_writes_anything(path, command, words, error):
