@@ -5,6 +5,7 @@ import json
 import logging
 import random
 import socket
+import subprocess
 import time
 from contextlib import contextmanager
 from unittest.mock import Mock
@@ -35,6 +36,7 @@ from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers
 from tests.support.peers import free_port, running_nodes
+from tests.support.programs import needs_programs
 from tests.support.releases import NEWEST
 from tests.support.systems import IS_WINE
 from tests.support.waiting import TIMEOUT, wait_until, wait_until_equal
@@ -324,6 +326,16 @@ def test_real_node_learns_the_members_through_a_gossip_socket(release, protocol,
 def test_real_node_learns_the_members_through_raw_packets(host):
     address = f"{host}:{free_port()}"
     cluster = three_members(address, first_value=random_text(6000))  # this makes the reply need IP fragments
+    assert_real_node_learns_the_members(ChitchatNode_am(cluster=cluster, iface="lo", verbose=False), address)
+
+
+@needs_programs("ip")
+@pytest.mark.usefixtures("peer", "private_network")
+@pytest.mark.parametrize(("host", "mtu"), [("127.0.0.1", 1420), ("[::1]", 1280)])
+def test_real_node_learns_the_members_over_a_narrow_link(host, mtu):
+    subprocess.run(["ip", "link", "set", "lo", "mtu", str(mtu)], check=True)
+    address = f"{host}:{free_port()}"
+    cluster = three_members(address, first_value=random_text(6000))
     assert_real_node_learns_the_members(ChitchatNode_am(cluster=cluster, iface="lo", verbose=False), address)
 
 

@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests ``sr()`` and ``sr1()`` on a ``GossipSocket``."""
+"""Tests ``send()``, ``sr()`` and ``sr1()`` on a ``GossipSocket``."""
+
+import time
 
 import pytest
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import Ether
-from scapy.packet import Raw
+from scapy.packet import Padding, Raw
+from scapy.sendrecv import send
 from scapy.volatile import RandShort
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSynAck, GossipSocket, NodeDigest, decode
 from scapy_chitchat.net.addresses import split_address
-from tests.support.packets import syn_bytes, syn_layers
+from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers
 from tests.support.peers import NO_GOSSIP, running_nodes
 from tests.support.programs import needs_peer
 from tests.support.releases import NEWEST
@@ -113,3 +116,55 @@ def test_response_that_a_subclass_has_dissected_stays_dissected(udp_receiver):
     with DissectingSocket("127.0.0.1:0") as sock:
         udp_receiver.socket.sendto(bytes(Chitchat() / ChitchatSynAck()), sock.ins.getsockname())
         assert ChitchatSynAck in sock.sr1(syn_to(udp_receiver.port), **PATIENTLY)
+
+
+@needs_peer
+@pytest.mark.parametrize("has_own_source", [False, True])
+@pytest.mark.parametrize("is_in_list", [False, True])
+def test_sent_time_of_a_request_is_between_the_call_and_the_response(has_own_source, is_in_list):
+    with real_node() as nodes, GossipSocket("127.0.0.1:0") as sock:
+        request = syn_to(split_address(nodes.address["real"])[1])
+        if has_own_source:
+            request.src, request.sport = sock.ins.getsockname()
+        called_at = time.time()
+        ((query, response),), _ = sock.sr([request] if is_in_list else request, **PATIENTLY)
+    assert called_at <= request.sent_time == query.sent_time <= response.time
+
+
+def test_sent_time_of_an_unanswered_request_is_that_of_the_last_retry(udp_receiver):
+    request = syn_to(udp_receiver.port)
+    with GossipSocket("127.0.0.1:0") as sock:
+        called_at = time.time()
+        _, (unanswered,) = sock.sr(request, retry=1, **BRIEFLY)
+    assert request.sent_time == unanswered.sent_time > called_at + BRIEFLY["timeout"] / 2
+
+
+def captured_short_frame(port, datagram):
+    link = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+    frame = link / IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7280, dport=port) / datagram
+    return Ether(bytes(frame).ljust(60, b"\0"))
+
+
+@pytest.mark.parametrize("datagram", [EMPTY_ACK, EMPTY_ACK + b"\0\0", syn_bytes("c"), b"other", b""])
+def test_captured_frame_is_sent_without_its_padding(udp_receiver, datagram):
+    frame = captured_short_frame(udp_receiver.port, datagram)
+    with GossipSocket("127.0.0.1:0") as sock:
+        send(frame, socket=sock, verbose=0)
+        sock.sr(frame, timeout=0, verbose=0)
+    assert [udp_receiver.receive(), udp_receiver.receive()] == [datagram] * 2
+
+
+@pytest.mark.parametrize("cluster_id", ["c", "longer-than-before"])
+def test_edited_frame_is_sent_whole_but_without_its_padding(udp_receiver, cluster_id):
+    frame = captured_short_frame(udp_receiver.port, syn_bytes("test"))
+    frame.cluster_id = cluster_id
+    with GossipSocket("127.0.0.1:0") as sock:
+        sock.send(frame)
+    assert udp_receiver.receive() == syn_bytes(cluster_id)
+
+
+@pytest.mark.parametrize("length", [None, 8 + len(EMPTY_ACK) + 5])
+def test_padding_inside_a_handmade_datagram_is_sent(udp_receiver, length):
+    with GossipSocket("127.0.0.1:0") as sock:
+        sock.send(IP(dst="127.0.0.1") / UDP(dport=udp_receiver.port, len=length) / EMPTY_ACK / Padding(b"extra"))
+    assert udp_receiver.receive() == EMPTY_ACK + b"extra"
