@@ -80,6 +80,11 @@ def test_summary_of_an_invalid_message_shows_its_error():
     assert Chitchat(b"S").summary() == "Chitchat / Malformed too-short (1 bytes)"
 
 
+@pytest.mark.parametrize(("size", "code"), [(2, "too-short"), (3, "bad-type")])
+def test_summary_of_a_truncated_header_does_not_say_0_bytes(size, code):
+    assert Chitchat(SYN[:size]).summary().endswith(f"Malformed {code}")
+
+
 def test_summary_of_a_truncated_message_leaves_out_absent_fields():
     summaries = [Chitchat(SYN[:size]).summary() for size in range(1, len(SYN))]
     assert [summary for summary in summaries if "ABSENT" in summary] == []
