@@ -10,7 +10,7 @@ import pytest
 
 from scapy_chitchat.cli.commands.fuzz import run as run_command
 from scapy_chitchat.cli.commands.fuzz.summary import LONGEST_LINE, summary
-from scapy_chitchat.fuzz import Campaign, Report
+from scapy_chitchat.fuzz import Campaign, Known, Report
 from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.process import TargetDownError
 from tests.support.commands import run
@@ -70,6 +70,17 @@ def test_summary_does_not_advise_fixing_known_findings(clock):
     assert "fix them first" not in text
     assert "may hide other bugs" in text
     assert "no findings other than the known ones" in text
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_explained"),
+    [("main.rs:27  # why", True), ("main.rs:27\t# why", True), ("# why\nmain.rs:27", False), ("shard#3", False)],
+)
+def test_summary_explains_that_a_hash_after_an_unmatched_known_entry_is_not_a_comment(clock, lines, is_explained):
+    campaign = run_campaign(Application((), KEYS), clock, seed=1, seconds=2)
+    campaign.plan = replace(campaign.plan, known=Known.of(lines))
+    assert "did not occur" in summary_text(campaign)
+    assert ("comment" in summary_text(campaign)) == is_explained
 
 
 def test_summary_times_add_up_and_match_the_speed(clock):
