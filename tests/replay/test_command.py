@@ -54,6 +54,12 @@ def test_invalid_options_exit_2_with_one_line(short_capture, udp_receiver, optio
     assert expected_error in line
 
 
+def test_endless_loop_into_a_file_ends_after_the_given_seconds(tmp_path):
+    saved = tmp_path / "out.pcapng"
+    output_of("replay", "-w", saved, "--loop", 0, "--seconds", 100, "--rate", 1, write_syns_at(tmp_path / "in", 0, 1))
+    assert len(list(read_messages(saved))) == 100
+
+
 def test_repeated_to_warns_that_only_the_last_node_is_used(tmp_path):
     with mock_node("c") as (first, received_by_first), mock_node("c") as (last, _):
         result = run("replay", "--to", first, "--to", last, write_syns_at(tmp_path / "in.pcapng", 0))
