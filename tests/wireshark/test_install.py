@@ -133,6 +133,31 @@ def test_uninstall_mentions_the_copy_that_it_leaves_in_the_other_folder(folders,
     assert run("wireshark", "uninstall", *second).stderr == ""
 
 
+@pytest.fixture
+def linked_copy(folders, tmp_path):
+    """A dissector that is in a linked folder, along with links that lead in circles or to the global folder."""
+    team = tmp_path / "team"
+    install.write(team / "old" / "gossip.lua", dissector.lua())
+    (team / "other.lua").write_text("-- another protocol")
+    folders.personal.mkdir()
+    folders.everyone.mkdir(parents=True)
+    (folders.personal / "team").symlink_to(team)
+    for name, target in {"here": team, "back": folders.personal, "self": "self", "global": folders.everyone}.items():
+        (team / name).symlink_to(target)
+    return folders.personal / "team" / "old" / "gossip.lua"
+
+
+@needs_unix("symbolic links")
+@pytest.mark.parametrize("command", ["where", "install --force", "install --global", "uninstall --force"])
+def test_copy_in_a_linked_folder_is_listed_once_and_never_removed(folders, linked_copy, command):
+    for folder in folders.personal, folders.everyone:
+        install.write(folder / FILE_NAME, dissector.lua())
+    output = output_of("wireshark", *command.split())
+    behind_the_link = [word for word in output.split() if word.startswith(str(folders.personal / "team"))]
+    assert behind_the_link == [str(linked_copy)]
+    assert linked_copy.exists()
+
+
 def test_rivals_leaves_out_the_folder_that_is_being_installed_to(tmp_path):
     personal, everyone = tmp_path / "personal", tmp_path / "global"
     folders = install.WiresharkFolders(personal, everyone, configuration=tmp_path, asked=True)

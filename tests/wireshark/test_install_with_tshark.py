@@ -87,6 +87,28 @@ def test_is_loaded_is_false_if_the_script_fails_halfway(user_home):
     assert install.is_loaded() is False
 
 
+BROKEN_PLUGIN = """
+local other = Proto("other", "Other")
+function other.dissector() error("broken") end
+register_postdissector(other)
+"""
+
+
+@every_tshark
+def test_error_in_another_plugin_does_not_fail_the_check(user_home):
+    install.write(user_home / PERSONAL_PLUGINS / "not-chitchat.lua", BROKEN_PLUGIN)
+    assert "tshark loaded the dissector" in output_of("wireshark", "install")
+
+
+@every_tshark
+@pytest.mark.parametrize("name", [FILE_NAME, pytest.param("a" * 70 + ".lua", marks=pytest.mark.long)])
+def test_error_in_our_dissector_after_decoding_fails_the_check(user_home, name):
+    broken = dissector.lua().replace("  Cache.remember(message)\n", "  error('broken')\n")
+    assert broken != dissector.lua()
+    install.write(user_home / PERSONAL_PLUGINS / name, broken)
+    assert install.is_loaded() is False
+
+
 def lua_plugin_folder(tshark, scope, home):
     """Return the "Personal" or "Global" plugin folder of a tshark in a chroot, as a path on this machine."""
     command = [*tshark.command_prefix(), "env", f"HOME={home}", "tshark", "-G", "folders"]
