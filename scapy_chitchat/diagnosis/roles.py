@@ -70,17 +70,20 @@ class Roles:
 
         self._spans_by_role: defaultdict[Role, list[Span]] = defaultdict(list)
         self._spans_by_workload: defaultdict[str, list[tuple[int, Span]]] = defaultdict(list)
-        """Each span comes with its pod's number, which is 0 in a Deployment."""
+        self._pods_by_workload: defaultdict[str, list[tuple[int, Lifetime]]] = defaultdict(list)
+        """Each span or generation comes with its pod's number, which is 0 in a Deployment."""
         for member in members:
             if member.lived:
                 self._add_service_spans(member)
         self._spans_by_service = _by_service(self._spans_by_role)
 
         self._highest_pods: dict[tuple[str, int], int | None] = {}
-        """A cache for ``highest_pod``, because the rules ask the same question for every pod in a workload."""
+        self._gaps: dict[str, list[Span]] = {}
+        """Caches for ``highest_pod`` and ``gaps_in_workload``, which the rules ask for every pod in a workload."""
 
     def _add_service_spans(self, member: Lifetime) -> None:
         workload, number = self.pod(member)
+        self._pods_by_workload[workload].append((number or 0, member))
         metastores = self._metastore_role(member)
         for span in _in_service(member):
             self._spans_by_role[self.of(member)].append(span)
@@ -181,15 +184,15 @@ class Roles:
     def higher_pods(self, member: Lifetime) -> list[Lifetime]:
         """Return the generations that have run in the same StatefulSet with a higher pod number."""
         workload, number = self.pod(member)
-        if number is None:
-            return []
-        pods = (pod for pod in self._members if pod.lived and self.pod(pod).workload == workload)
-        return [pod for pod in pods if (self.pod(pod).number or 0) > number]
+        return [pod for other_number, pod in self._pods_by_workload[workload] if other_number > (number or 0)]
 
     def gaps_in_workload(self, member: Lifetime) -> list[Span]:
         """Return the past periods in which a generation's workload had no pod in service."""
-        served = union(span for _, span in self._spans_by_workload[self.pod(member).workload])
-        return [(stopped, resumed) for (_, stopped), (resumed, _) in pairwise(served)]
+        workload = self.pod(member).workload
+        if workload not in self._gaps:
+            served = union(span for _, span in self._spans_by_workload[workload])
+            self._gaps[workload] = [(stopped, resumed) for (_, stopped), (resumed, _) in pairwise(served)]
+        return self._gaps[workload]
 
     def _unserved(self, services: Iterable[str], since: int, until: int) -> int:
         """Return for how long, between two times, none of these services had a node."""
