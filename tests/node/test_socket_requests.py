@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``send()``, ``sr()`` and ``sr1()`` on a ``GossipSocket``."""
 
+import random
 import time
 
 import pytest
@@ -168,3 +169,10 @@ def test_padding_inside_a_handmade_datagram_is_sent(udp_receiver, length):
     with GossipSocket("127.0.0.1:0") as sock:
         sock.send(IP(dst="127.0.0.1") / UDP(dport=udp_receiver.port, len=length) / EMPTY_ACK / Padding(b"extra"))
     assert udp_receiver.receive() == EMPTY_ACK + b"extra"
+
+
+def test_random_udp_length_is_not_drawn_so_seeded_payloads_stay_the_same(udp_receiver):
+    state = random.getstate()
+    with GossipSocket("127.0.0.1:0") as sock:
+        sock.send(IP(dst="127.0.0.1") / UDP(dport=udp_receiver.port, len=RandShort()) / EMPTY_ACK)
+    assert random.getstate() == state

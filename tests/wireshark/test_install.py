@@ -158,6 +158,18 @@ def test_copy_in_a_linked_folder_is_listed_once_and_never_removed(folders, linke
     assert linked_copy.exists()
 
 
+@needs_unix("symbolic links")
+def test_uninstall_global_does_not_mention_links_in_the_personal_folder(linked_copy):
+    assert output_of("wireshark", "uninstall", "--global").startswith("nothing to remove")
+
+
+@needs_unix("symbolic links")
+@pytest.mark.parametrize("command", ["where", "install", "uninstall"])
+def test_plugin_folder_that_links_to_itself_is_ignored(folders, command):
+    (folders.configuration / "plugins").symlink_to("plugins")
+    assert str(folders.personal / FILE_NAME) in output_of("wireshark", command)
+
+
 def test_rivals_leaves_out_the_folder_that_is_being_installed_to(tmp_path):
     personal, everyone = tmp_path / "personal", tmp_path / "global"
     folders = install.WiresharkFolders(personal, everyone, configuration=tmp_path, asked=True)

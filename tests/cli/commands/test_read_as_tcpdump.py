@@ -197,7 +197,7 @@ def test_missing_captures_that_do_not_resemble_a_filter_do_not_stop_the_others(p
 
 
 @pytest.mark.parametrize(
-    "words", ["10.0.0.1 10.0.0.2", "at 12:30:00", "from 10.0.0.2 b.pcap", "port 7280/udp b.pcap", "hots logs/7280/udp"]
+    "words", ["10.0.0.1 10.0.0.2", "at 12:30:00", "from 10.0.0.2 b.pcap", "port 7280/udp b.pcap", "hots 2027/udp"]
 )
 def test_missing_captures_named_after_addresses_or_ports_do_not_stop_the_others(path, words):
     result = run("read", path, *words.split())
@@ -211,9 +211,10 @@ def test_empty_argument_before_a_filter_is_reported(path, words):
     assert "empty" in result.stderr
 
 
-def test_standard_input_is_read_before_a_filter_with_a_comparison(path):
-    result = run("read", path, "-", "host 10.0.0.2 or ip[6:2] & 0x1fff != 0", stdin=path.read_bytes())
-    assert (result.returncode, len(result.stdout.splitlines())) == (0, 4)
+@pytest.mark.parametrize(("missing", "exit_code"), [([], 0), (["monday"], 1)])
+def test_standard_input_is_read_before_a_filter_with_a_comparison(path, missing, exit_code):
+    result = run("read", path, *missing, "-", "host 10.0.0.2 or ip[6:2] & 0x1fff != 0", stdin=path.read_bytes())
+    assert (result.returncode, len(result.stdout.splitlines())) == (exit_code, 4)
 
 
 @pytest.mark.parametrize("last", ["b.pcap", "ring"])
@@ -251,6 +252,9 @@ def test_filter_is_still_applied_after_a_missing_folder(path):
         ("from 10.0.0.2", "'from' doesn't start a filter"),
         ("'from 10.0.0.2'", "'from' doesn't start a filter"),
         ("monday to fd00::2 port 7280", "'to' doesn't start a filter"),
+        ("monday 'from 10.0.0.2'", "'from' doesn't start a filter"),
+        ("'upd port 7280/udp'", "'upd' doesn't start a filter"),
+        ("'upd port 7280' -", "'upd' doesn't start a filter"),
         ("subnet 10.0.0.1/8", "'subnet' doesn't start a filter"),
         ("port 7280/udp", "'7280/udp' is not a valid port"),
         ("'host 10.0.0.2 and port 7280/UDP'", "'7280/UDP' is not a valid port"),

@@ -47,13 +47,16 @@ class PluginFolder:
             )
         return found.everyone
 
+    def paths(self, found: WiresharkFolders) -> list[Path]:
+        """Return the selected folder, or by default all the personal plugin folders."""
+        return [self.path(found)] if self.folder or self.everyone else found.personal_folders
+
     def dissectors(self, found: WiresharkFolders, force: bool) -> list[Path]:
         """Return the chitchat dissectors in the selected folder, or by default in all the personal plugin folders.
 
         Unless ``force`` is set, raises CommandFailed if someone else's file has the dissector's name.
         """
-        folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
-        paths = [path for folder in folders for path in dissectors(folder)]
+        paths = [path for folder in self.paths(found) for path in dissectors(folder)]
         for path in paths:
             if not force and not is_dissector(path):
                 raise CommandFailed(f"{path} is not scapy-chitchat's dissector; move it elsewhere, or add --force")
