@@ -79,7 +79,7 @@ class Roles:
 
         self._highest_pods: dict[tuple[str, int], int | None] = {}
         self._gaps: dict[str, list[Span]] = {}
-        """Caches for ``highest_pod`` and ``gaps_in_workload``, which the rules ask for every pod in a workload."""
+        """Caches for ``highest_pod`` and ``gaps_in_workload``, which the rules call for every pod in a workload."""
 
     def _add_service_spans(self, member: Lifetime) -> None:
         workload, number = self.pod(member)
@@ -184,7 +184,9 @@ class Roles:
     def higher_pods(self, member: Lifetime) -> list[Lifetime]:
         """Return the generations that have run in the same StatefulSet with a higher pod number."""
         workload, number = self.pod(member)
-        return [pod for other_number, pod in self._pods_by_workload[workload] if other_number > (number or 0)]
+        if number is None:
+            return []
+        return [pod for other_number, pod in self._pods_by_workload[workload] if other_number > number]
 
     def gaps_in_workload(self, member: Lifetime) -> list[Span]:
         """Return the past periods in which a generation's workload had no pod in service."""

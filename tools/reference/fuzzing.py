@@ -183,7 +183,7 @@ def _sections_on_results() -> Iterator[str]:
     yield "## The --known file"
     yield paragraph(
         """A `--known` file lists the findings that shouldn't fail the run, one per line. Lines that start with `#` are
-        comments. Each entry takes one of these forms:"""
+        comments, but a `#` later in a line is part of the entry. Each entry takes one of these forms:"""
     )
     yield table(("Entry", "Example"), KNOWN_ENTRIES)
     yield paragraph(

@@ -255,6 +255,8 @@ def test_filter_is_still_applied_after_a_missing_folder(path):
         ("monday 'from 10.0.0.2'", "'from' doesn't start a filter"),
         ("'upd port 7280/udp'", "'upd' doesn't start a filter"),
         ("'upd port 7280' -", "'upd' doesn't start a filter"),
+        ("prtrange 7280 - 7290", "'prtrange' doesn't start a filter"),
+        ("port 7280/udp or 7281/udp", "'7280/udp' is not a valid port"),
         ("subnet 10.0.0.1/8", "'subnet' doesn't start a filter"),
         ("port 7280/udp", "'7280/udp' is not a valid port"),
         ("'host 10.0.0.2 and port 7280/UDP'", "'7280/UDP' is not a valid port"),
