@@ -10,7 +10,7 @@ import pytest
 
 from scapy_chitchat import analyze_captures
 from scapy_chitchat.cluster.results.member_history import Lifetime, Past
-from scapy_chitchat.diagnosis.commands import CommandWriter, read_between, read_from
+from scapy_chitchat.diagnosis.commands import CommandWriter, GivenOptions, Suggestion, read_between, read_from
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.commands import run
 from tests.support.diagnosing import cluster_facts, diagnose_json, json_lines
@@ -192,6 +192,14 @@ def write_namesakes(path, cluster_id):
 def test_pasted_command_selects_a_namesake_by_its_cluster(cluster_id, paste, tmp_path):
     command = suggestion(write_namesakes(tmp_path / "a.pcap", cluster_id), "dead", cluster_id)
     assert selected(paste(command), "cluster_id", "node_id") == {(cluster_id, "b")}
+
+
+@pytest.mark.parametrize("shows_all_clusters", [False, True])
+def test_command_repeats_the_cluster_filter_unless_it_has_to_show_the_other_cluster(shows_all_clusters):
+    own = cluster_facts().reach
+    writer = CommandWriter([own, own._replace(cluster_id="other")], GivenOptions(has_cluster_filter=True))
+    command = writer.text(Suggestion("timeline", ()), own, shows_all_clusters=shows_all_clusters)
+    assert command == ("timeline" if shows_all_clusters else f"timeline --cluster-id {own.cluster_id}")
 
 
 @pytest.mark.parametrize("cluster_id", ["", CONTROLS], ids=short_id)

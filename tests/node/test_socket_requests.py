@@ -77,6 +77,14 @@ def test_syn_only_passes_for_a_response_in_scripts_that_set_the_source(udp_recei
         assert (sock.sr1(request, **BRIEFLY) is not None) == is_paired
 
 
+def test_frame_with_a_link_layer_gets_its_response_even_if_it_has_the_sockets_own_source(udp_receiver):
+    with GossipSocket("127.0.0.1:0") as sock:
+        packet = syn_to(udp_receiver.port)
+        packet.src, packet.sport = sock.ins.getsockname()
+        udp_receiver.socket.sendto(bytes(Chitchat() / ChitchatSynAck()), sock.ins.getsockname())
+        assert sock.sr1(Ether(dst="02:00:00:00:00:01") / packet, **PATIENTLY) is not None
+
+
 @needs_peer
 def test_negative_retry_resends_the_unanswered_requests(udp_receiver):
     with real_node() as nodes, GossipSocket("127.0.0.1:0") as sock:

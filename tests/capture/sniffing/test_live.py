@@ -191,6 +191,30 @@ def test_jump_of_the_system_clock_does_not_end_the_capture(capture, clock):
     assert capture.run(traffic(), seconds=5) == ["after the jump"]
 
 
+def test_capture_ends_on_time_after_the_system_clock_is_set_back(capture, clock):
+    def traffic():
+        clock.shift_system_time(-3600)
+        yield None
+        clock.advance(6)
+        yield capture.syn("too late")
+
+    assert capture.run(traffic(), seconds=5) == []
+
+
+def test_timed_file_ends_on_time_after_the_system_clock_is_set_back(capture, clock, tmp_path):
+    def traffic():
+        yield capture.syn("first period")
+        clock.shift_system_time(-1800)
+        yield None
+        clock.advance(61)
+        yield capture.syn("second period")
+
+    capture.path = tmp_path / "%Y%m%d-%H%M%S.pcapng"
+    capture.run(traffic(), file_seconds=60)
+    files = [[captured.message.cluster_id for captured in read_messages(path)] for path in tmp_path.iterdir()]
+    assert sorted(files) == [["first period"], ["second period"]]
+
+
 def test_earlier_frame_may_follow_a_late_one_within_the_backends_delay(capture, clock):
     """dumpcap delivers the frames of each interface in batches."""
     capture.backend.delay = SECOND
