@@ -67,7 +67,7 @@ _METRICS = (
         "gauge",
         _CLUSTER,
         "How long this exporter has seen the longest current outage: one node that is down, or a role whose nodes are "
-        "all down or crash-looping. Possible scale-downs are not counted.",
+        "all down or crash-looping. A possible scale-down only counts if it began as an outage.",
     ),
     Metric(
         "chitchat_nodes_captured",
