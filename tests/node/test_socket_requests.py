@@ -9,7 +9,6 @@ from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import Ether
 from scapy.packet import Padding, Raw
-from scapy.sendrecv import send
 from scapy.volatile import RandShort
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSynAck, GossipSocket, NodeDigest, decode
@@ -158,7 +157,7 @@ def captured_short_frame(port, datagram):
 def test_captured_frame_is_sent_without_its_padding(udp_receiver, datagram):
     frame = captured_short_frame(udp_receiver.port, datagram)
     with GossipSocket("127.0.0.1:0") as sock:
-        send(frame, socket=sock, verbose=0)
+        sock.send(frame)
         sock.sr(frame, timeout=0, verbose=0)
     assert [udp_receiver.receive(), udp_receiver.receive()] == [datagram] * 2
 
