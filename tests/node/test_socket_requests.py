@@ -158,7 +158,8 @@ def test_captured_frame_is_sent_without_its_padding(udp_receiver, datagram):
     frame = captured_short_frame(udp_receiver.port, datagram)
     with GossipSocket("127.0.0.1:0") as sock:
         sock.send(frame)
-        sock.sr(frame, timeout=0, verbose=0)
+        # With a sending thread, a timeout of 0 can expire before Scapy starts to listen, and then it never stops.
+        sock.sr(frame, timeout=0, threaded=False, verbose=0)
     assert [udp_receiver.receive(), udp_receiver.receive()] == [datagram] * 2
 
 
