@@ -67,7 +67,8 @@ _METRICS = (
         "gauge",
         _CLUSTER,
         "How long this exporter has seen the longest current outage: one node that is down, or a role whose nodes are "
-        "all down or crash-looping. A possible scale-down only counts if it began as an outage.",
+        "all down or crash-looping. An outage that later looks like a scale-down counts for one more hour. Other "
+        "possible scale-downs aren't counted.",
     ),
     Metric(
         "chitchat_nodes_captured",
