@@ -184,3 +184,4 @@ def test_random_udp_length_is_not_drawn_so_seeded_payloads_stay_the_same(udp_rec
     with GossipSocket("127.0.0.1:0") as sock:
         sock.send(IP(dst="127.0.0.1") / UDP(dport=udp_receiver.port, len=RandShort()) / EMPTY_ACK)
     assert random.getstate() == state
+    assert udp_receiver.receive() == EMPTY_ACK
