@@ -27,12 +27,18 @@ from typing import Any
 import zstandard
 from msgspec.structs import asdict
 
-from scapy_chitchat import CaptureError, SynRecord, decode, encode, read_messages, sent_messages
+from scapy_chitchat import CaptureError, Message, SynRecord, decode, encode, read_messages, sent_messages
 from scapy_chitchat.capture import Counters, Datagram, expand, notes
 from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.layers import ITEMS, TYPE_NAMES
 from scapy_chitchat.net.packets import Endpoints
 
 PREFIXES = {"value": "v", "key": "k", "cluster_id": "cluster", "node_id": "node"}
+ENUM_FIELDS = {
+    TYPE_NAMES.get(layer, layer.__name__): {field.name for field in layer.fields_desc if hasattr(field, "i2s")}
+    for layer in (*TYPE_NAMES, *ITEMS)
+}
+"""For each record, the fields that are strings in it but only numbers on the wire, such as a key's status."""
 MAX_MESSAGE_SIZE = 65_507
 MAX_SMALL_SIZE = 1200
 """Messages up to this size fit in any MTU, so their exact size doesn't matter to `diagnose`."""
@@ -155,14 +161,18 @@ class Aliases:
         return Endpoints(self.ip(old.source), old.source_port, self.ip(old.destination), old.destination_port)
 
     def record(self, record: Any) -> Any:
-        """Return an anonymized message, digest entry or operation. Even unknown string fields get an alias."""
+        """Return an anonymized message or list item. Even unknown strings get an alias, whichever list they are in."""
         fields = asdict(record)
         self.unused_keys.discard(fields.get("key", ""))
-        kept = ("type", "status", *(("key", "value") if fields.get("key") in self.kept_keys else ()))
+        kept = set(ENUM_FIELDS[type(record).__name__])
+        if isinstance(record, Message):
+            kept.add("type")
+        if fields.get("key") in self.kept_keys:
+            kept.update(("key", "value"))
         for name, value in fields.items():
             if name == "digest":
                 fields[name] = tuple(sorted(map(self.record, value), key=digest_order))
-            elif name == "delta":
+            elif isinstance(value, tuple):
                 fields[name] = tuple(map(self.record, value))
             elif name == "gossip_advertise_addr":
                 host, _, port = value.rpartition(":")
@@ -215,9 +225,9 @@ def shrink_to_fit(payload: bytes, aliases: Aliases) -> bool:
 
 def rebuild_all(payloads: Sequence[bytes], aliases: Aliases) -> list[bytes]:
     """Return the anonymized bytes of each message, as close to its original size as the aliases allow."""
-    # Only V1 compresses its digests. They are measured on their own, so that names don't make up for a delta's size.
-    v1_messages = (message for message in map(decode, payloads) if message.version == 1)
-    digests = (encode(SynRecord(version=1, digest=getattr(message, "digest", ()))) for message in v1_messages)
+    # V0 doesn't compress its digests. They are measured on their own, so that names don't make up for a delta's size.
+    compressed = (message for message in map(decode, payloads) if message.version > 0)
+    digests = (encode(SynRecord(message.version, digest=getattr(message, "digest", ()))) for message in compressed)
     match_sizes(digests, aliases, ("node_id", "ip"))
     match_sizes(payloads, aliases, ("key", "value"))
     while True:  # shrinking one message changes all the others that use its aliases

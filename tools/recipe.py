@@ -5,7 +5,8 @@
 
 The recipes are in tests/recipe. They look like diffs, but have no line numbers, so they keep working when nearby code
 changes. "--- PATH" selects a file, and "@@ COMMENT" starts a hunk, whose old lines must occur exactly once in the file.
-Any text before the first file tells the maintainer what else to do, and is printed at the end.
+Several recipes may need the same hunk, such as the one that adds V2. Its comment starts with "shared", and it is
+skipped if the file already has its new lines. Any text before the first file tells the maintainer what else to do.
 
 The recipe's name is added to tests/recipe/applied.txt, which turns off its tests so that you're free to adapt the code.
 """
@@ -31,21 +32,21 @@ class RecipeError(Exception):
     """A recipe can't be applied, because the files don't contain what it expects."""
 
 
-def hunks(recipe: str) -> Iterator[tuple[str, str, str]]:
-    """Parse a recipe, and yield the file path, the old text and the new text of each hunk."""
+def hunks(recipe: str) -> Iterator[tuple[str, str, str, bool]]:
+    """Parse a recipe, and yield each hunk's file path, old text and new text, and whether it is shared."""
     for section in re.split(r"^--- ", recipe, flags=re.MULTILINE)[1:]:
-        path, *changes = re.split(r"^@@.*\n", section, flags=re.MULTILINE)
+        path, *changes = re.split(r"^@@", section, flags=re.MULTILINE)
         for change in changes:
-            lines = change.splitlines(keepends=True)
+            comment, *lines = change.splitlines(keepends=True)
             before = "".join(line[1:] for line in lines if not line.startswith("+"))
             after = "".join(line[1:] for line in lines if not line.startswith("-"))
-            yield path.strip(), before, after
+            yield path.strip(), before, after, comment.startswith(" shared")
 
 
 def read_files(folder: Path, recipe: str) -> Files:
     """Read the files that a recipe changes from the project in ``folder``."""
     files = {}
-    for path, _before, _after in hunks(recipe):
+    for path, *_ in hunks(recipe):
         if not (folder / path).is_file():
             raise RecipeError(f"{path} does not exist")
         files[path] = (folder / path).read_text("utf-8")
@@ -54,12 +55,12 @@ def read_files(folder: Path, recipe: str) -> Files:
 
 def is_applied(files: Files, recipe: str) -> bool:
     """Return whether the files have every line that a recipe adds, whatever else has been added since."""
-    added = [
-        (path, line)
-        for path, before, after in hunks(recipe)
-        for line in set(after.splitlines()) - set(before.splitlines())
-    ]
-    return bool(added) and all(line in files[path].splitlines() for path, line in added)
+    additions = [(files[path], _added_lines(before, after)) for path, before, after, _ in hunks(recipe)]
+    return any(lines for _, lines in additions) and all(lines <= set(text.splitlines()) for text, lines in additions)
+
+
+def _added_lines(before: str, after: str) -> set[str]:
+    return set(after.splitlines()) - set(before.splitlines())
 
 
 def patched(files: Files, recipe: str) -> Files:
@@ -67,7 +68,9 @@ def patched(files: Files, recipe: str) -> Files:
     if is_applied(files, recipe):
         raise RecipeError("the project already has these changes")
     files = dict(files)
-    for path, before, after in hunks(recipe):
+    for path, before, after, is_shared in hunks(recipe):
+        if is_shared and _added_lines(before, after) <= set(files[path].splitlines()):
+            continue
         # If a hunk only removes lines, its new text can be present before it has been applied.
         if after in files[path] and after not in before:
             raise RecipeError(f"{path} already has these lines:\n{after}")

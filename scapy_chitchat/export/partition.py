@@ -203,10 +203,8 @@ class EntryRows(_ListRows):
             self._layouts[layout] = indices
             self.size.bytes += sum(len(generation.node_id) for generation in generations)
         self.add_indices(message_index, indices)
-        # ``values`` is flat: (a's ID, heartbeat, last_gc_version, max_version, b's ID, heartbeat, ...). The layout has
-        # one slice for each of the NUMBERS, such as [1::4] for the heartbeats.
-        for column_slice, counter_column in zip(layout.slices, self._counter_columns, strict=True):
-            counter_column.extend(values[column_slice])
+        for numbers, counter_column in zip(layout.numbers(values), self._counter_columns, strict=True):
+            counter_column.extend(numbers)
 
     def add_json(self, message_index: int, entries: Sequence[JsonObject]) -> None:
         """Add a digest from a message's JSON form."""

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.net.udp import Address, Line
-from scapy_chitchat.node.requests import VERSIONS, ask, syn
+from scapy_chitchat.node.requests import USUAL_VERSIONS, VERSIONS, ask, syn
 from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MessageType
 
@@ -40,8 +40,8 @@ def answering_address(address: Address, cluster_id: str) -> Address | None:
 
     The two can differ if it listens on all of its machine's addresses. We ask from a port that nobody else knows.
     """
-    reply = _reply_to(address, cluster_id, len(VERSIONS), TIMEOUT)
-    if reply is None:  # its SynAck may be too large to send
+    reply = _reply_to(address, cluster_id, len(USUAL_VERSIONS), TIMEOUT)
+    if reply is None:  # its SynAck may be too large to send, or it may only know a newer version
         reply = _reply_to(address, other_than(cluster_id), len(VERSIONS), TIMEOUT)
     if reply is None or reply.sender[1] != address[1]:  # a socket can have several addresses, but only one port
         return None

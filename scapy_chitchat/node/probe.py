@@ -30,7 +30,7 @@ from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES
 from scapy_chitchat.node.heartbeat_wait import HeartbeatWait
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
-from scapy_chitchat.node.requests import VERSIONS, ask, empty_syn_ack, syn
+from scapy_chitchat.node.requests import PROBE_ORDER, USUAL_VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.growth import delta_size
@@ -142,7 +142,7 @@ def probe_target(
     allow_remote: bool,
 ) -> Answer:
     """Do the work of ``probe``. The command calls this directly, so that it can wait for as long as it has to."""
-    versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)
+    versions = PROBE_ORDER if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
     except NoSuchHostError as error:
@@ -158,7 +158,7 @@ def probe_target(
 
 def probe_known_node(address: Address, answers_from: Address, cluster_id: str) -> Answer:
     """Probe the node at ``address``, which is known to answer from ``answers_from``. Raises ProbeError."""
-    return _Probe(address, cluster_id, VERSIONS[::-1], TIMEOUT, TRIES, answers_from).run(watch=0)
+    return _Probe(address, cluster_id, PROBE_ORDER, TIMEOUT, TRIES, answers_from).run(watch=0)
 
 
 class _TooMuchDataError(Exception):
@@ -293,7 +293,7 @@ class _Probe:
 
     def _check_other_versions(self) -> None:
         """Raise NoAnswerError with a hint if the node answers a protocol version that the caller has ruled out."""
-        for version in set(VERSIONS) - set(self.versions):
+        for version in set(USUAL_VERSIONS) - set(self.versions):
             if any(self._request_once(version, _RequestType.SYN) for _ in range(2)):
                 raise NoAnswerError(
                     f"no answer from {self.name} to {counted(self.tries, 'Syn')} in V{self.versions[0]}, but it "
@@ -381,6 +381,8 @@ class _Probe:
     def _request_with_retries(self, request_type: _RequestType, *, tries: int = 0) -> _Reply | None:
         """Send a request until it is answered, at most ``tries`` times (0: ``self.tries``), alternating versions."""
         ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
+        if self.answers:  # the node may not know any newer version than the one that it has answered
+            ordered = [version for version in ordered if version == self.version or version in USUAL_VERSIONS]
         for version in islice(cycle(ordered), tries or self.tries):
             reply = self._request_once(version, request_type)
             if reply is not None:

@@ -23,6 +23,12 @@ from scapy_chitchat.wire.protocol import STREAM_LIMIT, ProtocolVersion
 VERSIONS = tuple(sorted(ProtocolVersion))
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
+USUAL_VERSIONS = (ProtocolVersion.V1, ProtocolVersion.V0)
+"""Every release up to 0.13 answers one of these. Any time that is spent on a newer version is lost on those nodes."""
+
+PROBE_ORDER = (*USUAL_VERSIONS, *VERSIONS[len(USUAL_VERSIONS) :])
+"""The order in which a probe tries the protocol versions."""
+
 POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""
 

@@ -337,7 +337,7 @@ def write_message(item: Any) -> bytes:
                 (
                     header,
                     _write_H(len(item.digest)),
-                    list_bytes(item.digest, DIGEST_WRITERS, protocol),
+                    list_bytes(item.digest, WRITERS["digest"], protocol),
                     _write_H(len(raw_cluster_id)),
                     raw_cluster_id,
                 )
@@ -347,7 +347,7 @@ def write_message(item: Any) -> bytes:
             return b"".join(
                 (
                     header,
-                    stream_bytes(list_bytes(item.digest, DIGEST_WRITERS, protocol)),
+                    stream_bytes(list_bytes(item.digest, WRITERS["digest"], protocol)),
                     _write_H(len(raw_cluster_id)),
                     raw_cluster_id,
                 )
@@ -358,34 +358,40 @@ def write_message(item: Any) -> bytes:
                 (
                     header,
                     _write_H(len(item.digest)),
-                    list_bytes(item.digest, DIGEST_WRITERS, protocol),
-                    stream_bytes(list_bytes(item.delta, DELTA_WRITERS, protocol)),
+                    list_bytes(item.digest, WRITERS["digest"], protocol),
+                    stream_bytes(list_bytes(item.delta, WRITERS["delta"], protocol)),
                 )
             )
         else:
             return b"".join(
                 (
                     header,
-                    stream_bytes(list_bytes(item.digest, DIGEST_WRITERS, protocol)),
-                    stream_bytes(list_bytes(item.delta, DELTA_WRITERS, protocol)),
+                    stream_bytes(list_bytes(item.digest, WRITERS["digest"], protocol)),
+                    stream_bytes(list_bytes(item.delta, WRITERS["delta"], protocol)),
                 )
             )
     if kind == "Ack":
-        return b"".join((header, stream_bytes(list_bytes(item.delta, DELTA_WRITERS, protocol))))
+        return b"".join((header, stream_bytes(list_bytes(item.delta, WRITERS["delta"], protocol))))
     if kind == "BadCluster":
         return header
     raise TypeError(kind)
 
 
-DIGEST_WRITERS: dict[type, Callable[[Any, int], bytes]] = {classes.NodeDigest: write_node_digest}
-"""The writer of each record that a digest may have."""
-
-DELTA_WRITERS: dict[type, Callable[[Any, int], bytes]] = {
-    classes.NodeOp: write_node_op,
-    classes.KeyValueOp: write_key_value_op,
-    classes.SetMaxVersionOp: write_set_max_version_op,
+READERS: dict[str, Callable[[bytes, int, int | None, int], tuple[list[Any], int]]] = {
+    "digest": read_digest,
+    "delta": read_delta,
 }
-"""The writer of each record that a delta may have."""
+"""The reader of each list, by its name."""
+
+WRITERS: dict[str, dict[type, Callable[[Any, int], bytes]]] = {
+    "digest": {classes.NodeDigest: write_node_digest},
+    "delta": {
+        classes.NodeOp: write_node_op,
+        classes.KeyValueOp: write_key_value_op,
+        classes.SetMaxVersionOp: write_set_max_version_op,
+    },
+}
+"""For each list, the writer of each record that it may have."""
 
 _LAYOUTS: dict[tuple[str, tuple[int, ...]], tuple[WireValue, ...]] = {
     ("Syn", (0,)): (

@@ -44,13 +44,17 @@ class WireValue(NamedTuple):
     """A value of a record as it is on the wire."""
 
     name: str
-    kind: Literal["tag", "choice", "number", "text", "address", "counted", "stream"]
+    kind: Literal["tag", "choice", "number", "optional", "text", "address", "counted", "stream"]
     """The last two are lists: "counted" is prefixed with its number of items, and "stream" is compressed."""
     size: int
-    """The size of a number, or of the length, IP version or count that the value starts with."""
+    """The size of a number, or of the presence byte, length, IP version or count that the value starts with."""
     choices: type[IntEnum] | None = None
     refused_as: str = ""
     """The finding code for a number that is none of the ``choices``."""
+    presence_byte: str = ""
+    """For an optional number, the name of the byte that says whether it is there."""
+    number_size: int = 0
+    """For an optional number, the size of the number itself."""
 
     def end(self, data: bytes, pos: int) -> int:
         """Return the offset after this value, which starts at ``pos``. It must not be a list."""
@@ -58,11 +62,13 @@ class WireValue(NamedTuple):
             return pos + 2 + (data[pos] | data[pos + 1] << 8)
         if self.kind == "address":
             return pos + 1 + SOCKET_SIZES[data[pos]]
+        if self.kind == "optional" and data[pos]:
+            return pos + 1 + self.number_size
         return pos + self.size
 
 
 def list_bytes(items: Sequence[Any], writers: Mapping[type, Callable[[Any, int], bytes]], protocol: int) -> bytes:
-    """Return the bytes of the records in a digest or a delta. Some may be Scapy packets instead."""
+    """Return the bytes of the records in a list. Some may be Scapy packets instead."""
     try:
         return b"".join([writers[type(item)](item, protocol) for item in items])
     except KeyError:

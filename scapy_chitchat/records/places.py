@@ -9,7 +9,7 @@ from scapy_chitchat.records.base import Record
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.columns import DIGESTS
-from scapy_chitchat.records.generated import VALUES, read_message
+from scapy_chitchat.records.generated import READERS, VALUES, read_message
 from scapy_chitchat.records.parts import Decoded
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
@@ -23,7 +23,10 @@ def digest_place(decoded: Decoded, data: bytes) -> tuple[int, int]:
     for value in VALUES[message.type, message.version]:
         if value.name == "digest":
             return pos, value.size
-        pos = stream_ends[value.name] if value.kind == "stream" else value.end(data, pos)
+        if value.kind == "counted":
+            _, pos = READERS[value.name](data, pos + value.size, len(getattr(message, value.name)), message.version)
+        else:
+            pos = stream_ends[value.name] if value.kind == "stream" else value.end(data, pos)
     raise ValueError(f"a {message.type} has no digest")
 
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from scapy_chitchat.records.codec import DecodeError, out_of_sequence
 from scapy_chitchat.records.errors import Fields, read_item
-from scapy_chitchat.records.generated import VALUES, read_delta, read_digest
+from scapy_chitchat.records.generated import READERS, VALUES
 from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
 from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
 from scapy_chitchat.wire.items import PARSE_ERRORS, StuckError
@@ -80,9 +80,9 @@ def _raw_streams(data: bytes) -> dict[str, list[_RawBlock]] | None:
                 streams[value.name] = _read_raw_blocks(fields)
             elif value.kind == "counted":
                 count = fields.number(value.name, value.size)
-                _, fields.pos = read_digest(data, fields.pos, count, version)
+                _, fields.pos = READERS[value.name](data, fields.pos, count, version)
             else:
-                fields.value(value)
+                fields.value(value, version)
     except PARSE_ERRORS:
         return None
     return streams
@@ -156,9 +156,8 @@ def _leading_items(name: str, blocks: Iterable[_RawBlock], protocol: int) -> tup
 
 def _complete_items(name: str, chunk: bytes, protocol: int) -> tuple[list[Any], bytes]:
     """Return the items in ``chunk``, and the bytes of an incomplete one at its end. Raises DecodeError."""
-    reader = read_digest if name == "digest" else read_delta
     try:
-        return list(reader(chunk, 0, None, protocol)[0]), b""
+        return list(READERS[name](chunk, 0, None, protocol)[0]), b""
     except StuckError as stuck:
         items, rest = stuck.items, chunk[stuck.pos :]
     try:

@@ -22,12 +22,12 @@ from scapy_chitchat.net.addresses import address_bytes, address_text, join_addre
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
-from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import body_id_of, identified, joined, sections
 from scapy_chitchat.replay.generations import NewGenerations
 from scapy_chitchat.replay.remote_addresses import named_nodes
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from scapy_chitchat.wire.protocol import FIRST_VERSIONS, MAX_DATAGRAM, MAX_U64
 
 
 class RewriteError(ValueError):
@@ -191,6 +191,17 @@ def new_generation_id(old: int) -> int:
     return now // 10**9
 
 
+def _check_nothing_is_too_new(data: bytes, version: int) -> None:
+    """Raise RewriteError if an encoded message has an operation or a status that its protocol version doesn't have."""
+    if version >= max(FIRST_VERSIONS.values(), default=0):
+        return
+    try:
+        decode(data)
+    except DecodeError as error:
+        if error.code in ("bad-tag", "bad-status"):
+            raise RewriteError(f"not valid in V{version}: {error.reason}") from None
+
+
 class Rewriter:
     """Applies a ``Rewriting`` to a sequence of messages."""
 
@@ -251,6 +262,7 @@ class Rewriter:
             raise RewriteError(str(error)) from None
         if len(encoded) > MAX_DATAGRAM:
             raise TooLargeError("too large for a datagram once rewritten")
+        _check_nothing_is_too_new(encoded, rewritten.version)
         return encoded
 
     def rewrite(self, message: Message) -> Message:

@@ -9,12 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
+from itertools import pairwise
 from typing import Any, TypeAlias
 
 from scapy.base_classes import Gen
-from scapy.fields import AnyField, ConditionalField, Field
+from scapy.fields import AnyField, ByteField, ConditionalField, Field
 from scapy.packet import Packet
 from scapy.volatile import VolatileValue
+
+from scapy_chitchat.wire.protocol import ProtocolVersion
 
 BareField: TypeAlias = Field[Any, Any]
 """A field without a condition around it."""
@@ -65,6 +68,8 @@ class OnlyIf:
         return bool(value == self.equals)
 
     def __call__(self, pkt: Packet) -> bool:
+        if self.field != VERSION and not is_on_wire(pkt.fieldtype.get(self.field), pkt):
+            return self.holds(ABSENT)  # such as a presence byte that this protocol version doesn't have
         return self.holds(value_around(pkt, self.field))
 
 
@@ -99,19 +104,38 @@ class Unless(OnlyIf):
         return not super().holds(value)
 
 
+@dataclass(frozen=True)
+class Since(OnlyIf):
+    """The condition for a field that the protocol version ``equals`` adds, and that all later ones keep."""
+
+    def holds(self, value: object) -> bool:
+        if value is None or value is ABSENT:
+            value = self.assumed
+        return not isinstance(value, int) or value >= self.equals  # a random version counts as a future one
+
+
+@dataclass(frozen=True)
+class Before(Since):
+    """The opposite of Since: the condition for a field that the protocol version ``equals`` removes."""
+
+    def holds(self, value: object) -> bool:
+        return not super().holds(value)
+
+
 def inner(field: AnyField) -> BareField:
     """Return the field inside a ConditionalField, or the field itself if it has no condition."""
     # cast() would cost a function call for every field of every packet.
     return field.fld if isinstance(field, ConditionalField) else field  # type: ignore[return-value]
 
 
-def is_on_wire(field: AnyField, pkt: Packet) -> bool:
+def is_on_wire(field: AnyField | None, pkt: Packet) -> bool:
     """Return whether a field is on the wire in this packet."""
     return not isinstance(field, ConditionalField) or bool(field.cond(pkt))
 
 
 def may_be_on_wire(field: AnyField, pkt: Packet) -> bool:
     """Return whether some draws of a packet may have a field. Its condition can depend on a value that varies."""
+    field = _deciding_field(field, pkt)
     if isinstance(field, ConditionalField) and isinstance(field.cond, OnlyIf):
         value = value_around(pkt, field.cond.field)
         if isinstance(value, (VolatileValue, Gen, list, tuple, range)):
@@ -121,12 +145,49 @@ def may_be_on_wire(field: AnyField, pkt: Packet) -> bool:
 
 def has_random_condition(pkt: Packet, name: str) -> bool:
     """Return whether the condition of the field ``name`` depends on a random value."""
-    field: Any = pkt.fieldtype[name]
-    return isinstance(value_around(pkt, getattr(field.cond, "field", "")), VolatileValue)
+    condition = getattr(_deciding_field(pkt.fieldtype[name], pkt), "cond", None)
+    return isinstance(value_around(pkt, getattr(condition, "field", "")), VolatileValue)
+
+
+def _deciding_field(field: AnyField, pkt: Packet) -> AnyField:
+    """Return the field itself or, for an optional number that is marked as present, the byte that it is sent with."""
+    byte = presence_bytes(type(pkt)).get(field.name)
+    value = pkt.getfieldval(byte) if byte else None
+    return pkt.fieldtype[byte] if byte and isinstance(value, int) and value else field
+
+
+@cache
+def presence_bytes(layer: type[Packet]) -> dict[str, str]:
+    """Map the name of each optional number in a layer to the name of its *presence byte*.
+
+    Rust's ``Option<u64>`` is declared as a ByteField, followed by a number that is there ``Unless`` that byte is 0.
+    """
+    return {
+        number.name: byte.name
+        for byte, number in pairwise(layer.fields_desc)
+        if type(inner(byte)) is ByteField and getattr(number, "cond", None) == Unless(byte.name, 0)
+    }
 
 
 @cache
 def versioned_fields(layer: type[Packet]) -> tuple[BareField, ...]:
-    """Return the fields of a layer that only some protocol versions have."""
+    """Return the fields of a layer that only some protocol versions have, and its optional numbers."""
     conditional = [field for field in layer.fields_desc if isinstance(field, ConditionalField)]
-    return tuple(inner(field) for field in conditional if getattr(field.cond, "field", "") == VERSION)
+    return tuple(
+        inner(field)
+        for field in conditional
+        if getattr(field.cond, "field", "") == VERSION or field.name in presence_bytes(layer)
+    )
+
+
+@cache
+def removed_numbers(layer: type[Packet]) -> frozenset[str]:
+    """Return the names of the numbers that V0 and V1 have, but a later version doesn't. They read as 0 there."""
+    removed = set()
+    for field in layer.fields_desc:
+        condition = getattr(field, "cond", None)
+        if isinstance(condition, OnlyIf) and condition.field == VERSION and isinstance(field.default, int):
+            in_v0, in_v1, *in_later_versions = map(condition.holds, ProtocolVersion)
+            if in_v0 and in_v1 and not all(in_later_versions):
+                removed.add(field.name)
+    return frozenset(removed)

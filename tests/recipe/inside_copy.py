@@ -4,16 +4,19 @@
 import asyncio
 import contextlib
 import random
+from unittest import mock
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 from scapy.packet import fuzz
 
 import scapy_chitchat
-from scapy_chitchat import Chitchat, ChitchatSynAck, DecodeError, decode, encode, findings
+from scapy_chitchat import Chitchat, ChitchatSynAck, DecodeError, ProbeError, decode, encode, findings, probe
 from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.node.cluster_guard import answering_address
 from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of
 from tests.support.capture_files import pcap_header, pcap_record_at, udp_packet
+from tests.support.udp import UdpReceiver
 
 # --- rewriting a capture so that it uses a new feature ---
 #
@@ -51,6 +54,30 @@ def add_forget_ops(message, position):
         return [encode(message)]
     data = encode(replace(message, version=1, delta=(*message.delta, records.ForgetOp("old"))))
     assert decode(data).delta[-1].key == Chitchat(data).delta[-1].key == "old"
+    return [data]
+
+
+def add_ttls(message, position):
+    if delta_of(message):
+        ttl = 60 if position % 2 else None
+        delta = [replace(op, ttl=ttl) if isinstance(op, records.KeyValueOp) else op for op in message.delta]
+        message = replace(message, delta=tuple(delta))
+    return encode_in_version_2(message, position)
+
+
+def add_wanted_keys(message, position):
+    if isinstance(message, records.Syn):
+        message = replace(message, wanted=(records.WantedKey("leader"), records.WantedKey(""))[: position % 3])
+    return encode_in_version_2(message, position)
+
+
+def encode_in_version_2(message, position):
+    data = encode(replace(message, version=2))
+    packet = Chitchat(data)
+    for name, value in asdict(message).items():
+        if isinstance(value, tuple):
+            setattr(packet, name, value)  # the layers have to build the same bytes from the records
+    assert bytes(packet) == data
     return [data]
 
 
@@ -132,6 +159,51 @@ def fuzzed_syn_acks(version, count):
         with contextlib.suppress(DecodeError):
             messages.append(decode(bytes(Chitchat(version=version) / fuzz(ChitchatSynAck()))).as_dict())
     return messages
+
+
+def reduce_while_it_has_a_section(data):
+    """Return what the fuzzer reduces a message to, if any message of its version with a section makes the node fail."""
+    from scapy_chitchat.fuzz.findings.reducer import Reducer
+
+    def fails(messages):
+        with contextlib.suppress(DecodeError):
+            message = decode(messages[0])
+            return message.version == decode(data).version and bool(delta_of(message))
+        return False
+
+    (reduced,) = Reducer((data,), fails, keep_going=lambda: True).reduce()
+    return reduced
+
+
+def probed_versions(answered_versions, **options):
+    """Probe a node that only answers its first request in one of these versions. Return each request's version."""
+    requests = []
+
+    def ask(line, request, _timeout, merge_datagram):
+        version = decode(request).version
+        is_first_answer = version in answered_versions and not set(requests) & answered_versions
+        requests.append(version)
+        answer = records.SynAck(version, digest=(records.NodeDigest("a", 1, "127.0.0.1:9", 1, 0, 0),))
+        return merge_datagram(encode(answer), line.address) if is_first_answer else None
+
+    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.probe.ask", ask), contextlib.suppress(ProbeError):
+        probe(node.endpoint, "c", **options)
+    return requests
+
+
+def versions_asked_before_verifying():
+    """Return the versions in which ``replay --verify`` looks for a V0 node whose SynAck is too large to send."""
+    requests = []
+
+    def ask(line, request, _timeout, wanted):
+        message = decode(request)
+        requests.append(message.version)
+        is_rejected = message.version == 0 and message.cluster_id != "c"
+        return wanted(encode(records.BadCluster()), line.address) if is_rejected else None
+
+    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.cluster_guard.ask", ask):
+        assert answering_address(node.address, "c") == node.address
+    return requests
 
 
 def fuzz_application_that_hangs_on_a_stale_return():

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import pytest
 
-from scapy_chitchat import read_messages
+from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp, read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.recipe import inside_copy
 from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied
@@ -46,6 +46,14 @@ FEATURES = {
     "version": Feature(inside_copy.mix_versions, '"zone":"eu"', 'chitchat.node_digest.zone == "eu"'),
     "message-type": Feature(inside_copy.add_leave_messages, '"Leave"', 'chitchat.type == "Leave"'),
     "operation": Feature(inside_copy.add_forget_ops, '"Forget"', 'chitchat.forget_op.key == "old"'),
+    "optional-number": Feature(inside_copy.add_ttls, '"ttl":60', "chitchat.key_value_op.ttl == 60"),
+    "list": Feature(inside_copy.add_wanted_keys, '"prefix":"leader"', 'chitchat.wanted_key.prefix == "leader"'),
+    "removed-number": Feature(
+        inside_copy.encode_in_version_2,
+        '"last_gc_version":0',
+        "(chitchat.node_digest && !chitchat.node_digest.last_gc_version)"
+        " || (chitchat.node_op && !chitchat.node_op.last_gc_version)",
+    ),
 }
 every_feature = pytest.mark.parametrize("recipe", FEATURES)
 
@@ -164,6 +172,12 @@ def test_round_trip_and_truncation_tests_pass_with_the_new_feature(project):
     project.python("-m", "pytest", "-q", "tests/wire/test_truncation.py")
 
 
+@pytest.mark.parametrize("recipe", ["optional-number", "list", "removed-number", "status"])
+def test_new_feature_does_not_change_the_fuzz_cases_of_an_existing_seed(project):
+    generate = ("fuzz", "generate", "--seed", "3", "-c", "1000", "--json")
+    assert project.output_of(*generate).splitlines() == output_of(*generate).splitlines()
+
+
 # --- a new message type, operation or status ---
 
 
@@ -192,6 +206,7 @@ def test_read_prints_a_new_field_of_a_message_in_its_summary(project, capture, f
 
 LEAVE_IN_V0 = b"\x53\xb0\x00\x04" + b"\x01\x00a"
 FORGET_OP_IN_V0 = b"\x53\xb0\x00\x02" + b"\x02\x04\x00" + b"\x03\x01\x00k" + b"\x00"
+REVOKED_IN_V0 = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), KeyValueOp(status=3)]))
 
 
 @both_dissectors
@@ -200,12 +215,20 @@ FORGET_OP_IN_V0 = b"\x53\xb0\x00\x02" + b"\x02\x04\x00" + b"\x03\x01\x00k" + b"\
     [
         pytest.param("message-type", LEAVE_IN_V0, "bad-type", id="message-type"),
         pytest.param("operation", FORGET_OP_IN_V0, "bad-tag", id="operation"),
+        pytest.param("status", REVOKED_IN_V0, "bad-status", id="status"),
     ],
 )
 def test_type_or_operation_that_is_new_in_v1_is_rejected_in_v0(project, tshark, data, code, tmp_path):
     assert project.call(inside_copy.error_codes, data) == (code, code)
     capture = write_datagrams(tmp_path / "v0.pcap", [data])
     assert project.call(field_values, tshark, capture, "chitchat.malformed") == [(code,)]
+
+
+@pytest.mark.parametrize("recipe", ["message-type", "operation"])
+def test_replay_to_v0_skips_a_type_or_operation_that_is_new_in_v1_and_says_so(project, capture, tmp_path):
+    converted = tmp_path / "v0.pcap"
+    assert "needs version 1" in project.output_of("replay", "--protocol", "0", "-w", converted, capture)
+    assert [message for message in project.call(json_output_of, "read", converted) if "error" in message] == []
 
 
 def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
@@ -269,6 +292,25 @@ def test_following_the_tutorial_passes_the_linter_and_the_tests_that_it_can_affe
         assert "ChitchatLeave" in (project.folder / "docs/reference" / page).read_text("utf-8")
 
 
+CLUSTER_ID_IN_LEAVE = """\
+--- scapy_chitchat/wire/layers.py
+@@
++        *ChitchatSyn.fields_desc[3:5],
+     ]
+     field_docs = {"node_id": "The node that leaves."}
+--- scapy_chitchat/records/classes.py
+@@
+     node_id: str = ""
++    cluster_id: str = ""
+"""
+
+
+def test_message_type_can_reuse_the_cluster_id_of_a_syn(tmp_path):
+    project = PatchedProject(tmp_path, recipe_text("message-type"))
+    apply_recipe(project.folder, CLUSTER_ID_IN_LEAVE)
+    assert "chitchat.lua written" in project.python("-m", "tools.regenerate", "codec", "lua")
+
+
 def test_operation_adapted_to_carry_an_address_fails_tests_that_say_what_to_change(tmp_path):
     project = PatchedProject(tmp_path, recipe_text("operation"), also_copy=["examples"])
     apply_recipe(project.folder, ADDRESS_IN_FORGET_OP)
@@ -302,7 +344,7 @@ def test_new_version_can_be_applied_by_the_tools_regenerated_and_linted(tmp_path
     skip_if_applied("version")
     project = PatchedProject(tmp_path, recipe="", also_copy=["dashboards", "lua"])
 
-    assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 4
+    assert project.python("-m", "tools.recipe", "version").count(" changed\n") == 3
     project.python("-m", "tools.regenerate", "codec", "lua", "json.md", "wireshark-fields.md")
 
     assert "chitchat.sender_load" in (tmp_path / "docs/reference/wireshark-fields.md").read_text("utf-8")
@@ -378,4 +420,23 @@ def test_scapy_fuzz_fills_in_the_fields_of_a_new_version(version_2):
 def test_probe_offers_and_tries_a_new_version(version_2):
     help_text = version_2.output_of("probe", "--help")
     assert "auto|0|1|2" in help_text
-    assert re.search(r"auto\W+tries\W+2,\W+then\W+1,", help_text)  # the line may wrap anywhere
+    assert re.search(r"auto\W+tries\W+1,\W+then\W+0\W[^)]+\),\W+then\W+2", help_text)  # the line may wrap anywhere
+    assert version_2.call(inside_copy.probed_versions, {2}) == [1, 0, 2]
+
+
+@pytest.mark.parametrize(
+    ("answered_versions", "options"),
+    [
+        pytest.param({0, 1}, {"tries": 1}, id="0.13 with one try"),
+        pytest.param({0}, {}, id="0.9"),
+        pytest.param({0}, {"watch": 0.001}, id="0.9 that stops answering"),
+        pytest.param(set(), {"version": 0}, id="0.9 that ignores Syns"),
+    ],
+)
+def test_new_version_adds_no_request_to_a_probe_of_an_older_node(version_2, answered_versions, options):
+    expected = inside_copy.probed_versions(answered_versions, **options)
+    assert version_2.call(inside_copy.probed_versions, answered_versions, **options) == expected
+
+
+def test_new_version_adds_no_request_to_the_verification_of_an_older_node(version_2):
+    assert version_2.call(inside_copy.versions_asked_before_verifying) == [0, 1, 0]

@@ -5,35 +5,17 @@ The messages are generated from the layers, so a new field, operation, type or v
 """
 
 import pytest
-from scapy.fields import LELongField
 
 from scapy_chitchat import Block, Chitchat, DecodeError, decode, encode
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.fields import StringField
 from scapy_chitchat.wire.layers import MESSAGES
-from scapy_chitchat.wire.lists import BlocksField, ItemsField
+from scapy_chitchat.wire.lists import BlocksField
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, ProtocolVersion, first_version
-from tests.support.layer_versions import fields_in_version, item_layers_in_version
+from tests.support.layer_versions import filled
 from tests.wire.samples import end_block, first_error
 
 CODES_FOR_MISSING_BYTES = {"too-short", "bad-type", "field-short", "string-short", "block-short"}
-
-
-def filled(layer, version, ip="10.0.0.1"):
-    """Return a packet with a value in each string and number. Its lists have each kind of item, with IPv4 and IPv6."""
-    values = {}
-    for field in fields_in_version(layer, version):
-        if isinstance(field, ItemsField):
-            item_layers = item_layers_in_version(field, version)
-            values[field.name] = [filled(item, version, ip) for ip in ("10.0.0.1", "::1") for item in item_layers]
-        elif isinstance(field, StringField):
-            values[field.name] = "text"
-        elif isinstance(field, LELongField):
-            values[field.name] = 7
-        elif field.name == "ip":
-            values[field.name] = ip
-    return layer(**values)
 
 
 @pytest.fixture(

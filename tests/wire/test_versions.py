@@ -20,10 +20,11 @@ from scapy_chitchat import (
     NodeDigest,
     UnbuildableError,
 )
-from scapy_chitchat.wire.conditions import OnlyIf, Unless
+from scapy_chitchat.wire.conditions import Before, OnlyIf, Since, Unless
 from scapy_chitchat.wire.headers import HEADER_SIZE, version_of
 from scapy_chitchat.wire.layers import V1, ChitchatMessage
 from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support.packets import built_syn_ack, redissect
 from tests.wire.samples import UNKNOWN, draw, end_block
 
@@ -51,8 +52,8 @@ def test_v1_digest_is_read_from_its_blocks(digest):
 
 
 @pytest.mark.parametrize("layer", [ChitchatSyn, ChitchatSynAck])
-def test_unknown_version_is_built_like_v1(digest, layer):
-    assert body_bytes(UNKNOWN, layer(digest=digest)) == body_bytes(1, layer(digest=digest))
+def test_unknown_version_is_built_like_the_newest(digest, layer):
+    assert body_bytes(UNKNOWN, layer(digest=digest)) == body_bytes(max(ProtocolVersion), layer(digest=digest))
 
 
 def test_body_without_a_header_is_built_as_v0(digest):
@@ -85,6 +86,11 @@ def test_condition_uses_the_version_of_the_chitchat_header_and_not_of_ip():
 def test_condition_treats_none_and_absent_as_the_assumed_value(missing):
     assert OnlyIf("version", 3, assumed=3).holds(missing)
     assert not Unless("version", 3, assumed=3).holds(missing)
+
+
+@pytest.mark.parametrize(("version", "is_new"), [(None, False), (1, False), (2, True), (3, True), ([0, 1], True)])
+def test_since_and_before_divide_the_versions_between_them(version, is_new):
+    assert (Since("version", 2).holds(version), Before("version", 2).holds(version)) == (is_new, not is_new)
 
 
 # --- setting a field that wouldn't be sent ---

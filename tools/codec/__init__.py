@@ -11,6 +11,7 @@ of the wire format to keep in sync. We generate it instead:
 - values.py groups a layer's fields into *values*, such as a string together with its length.
 - statements.py turns a list of values into the lines of code that read, skip or write them.
 - packets.py and records.py wrap those lines in functions, for Scapy packets and for records respectively.
+- checks.py runs first, and refuses the changes that the handwritten code can't follow.
 
 The generator is easier to follow once you've read its output. The generated code only handles what real nodes send. If
 it raises an error, wire/lists.py or records/errors.py reads the item again, field by field, to find out what's wrong.
@@ -25,7 +26,8 @@ from pathlib import Path
 
 from scapy_chitchat.wire import layers
 from tools.codec import packets, records
-from tools.codec.values import UnsupportedError, check_layers
+from tools.codec.checks import check_layers
+from tools.codec.values import UnsupportedError
 
 PACKAGE = Path(layers.__file__).parents[1]
 

@@ -8,13 +8,16 @@ The examples in the docstrings show the generated code.
 from __future__ import annotations
 
 from functools import partial
+from itertools import filterfalse
 from typing import Any
 
 from scapy_chitchat.wire import layers
+from scapy_chitchat.wire.conditions import presence_bytes
+from scapy_chitchat.wire.fields import measured_by
 from scapy_chitchat.wireshark.model.names import snake_case
 from tools.codec import statements
 from tools.codec.statements import FILE_HEADER, Lines, block, branch_on_protocol, define_constants, variable_name
-from tools.codec.values import DELTA, DIGEST, Value, layouts
+from tools.codec.values import LISTS, Value, layouts
 
 MODULE_TEMPLATE = '''\
 {head}
@@ -41,7 +44,7 @@ CHECKSUM = {checksum:#010x}
 {functions}
 
 
-READERS: dict[str, Callable[..., tuple[list[Any], int]]] = {{"digest": read_digest, "delta": read_delta}}
+READERS: dict[str, Callable[..., tuple[list[Any], int]]] = {{{readers}}}
 """The reader of each list. It also gets the layers of the items, and whether to accept values that nodes refuse."""
 
 WRITERS: dict[str, Callable[..., bytes]] = {{{writers}}}
@@ -56,25 +59,28 @@ def read_item_statements(list_field: Any, layer: Any, values: list[Value]) -> Li
     items.append(blank(layers[1], {"key": text(key), "value": text(value), "version": version, ...}))
     """
     lines = statements.read(values)
-    fields = {}
+    pairs = []
     for value in values:
         name = variable_name(value.name)
         if value.kind == "address":
             ip, port = (field.name for field in value.fields[1:])
             lines.append(f"{ip}, {port} = IPS_AND_PORTS[{name}]")
-            fields |= {ip: ip, port: port}
+            pairs += [f'"{ip}": {ip}', f'"{port}": {port}']
         elif value.kind == "choice":
-            fields[value.name] = f"{name} if leniently else _{value.fields[0].enum.__name__}_known[{name}]"
+            known = f"_{value.fields[0].enum.__name__}_known[{statements.choice_key(value)}]"
+            pairs.append(f'"{value.name}": {name} if leniently else {known}')
         elif value.kind == "text":
-            fields[value.name] = f"text({name})"
+            pairs.append(f'"{value.name}": text({name})')
+        elif value.kind == "optional":
+            byte = variable_name(value.fields[0].name)
+            pairs += [f'"{value.fields[0].name}": {byte}', f'**({{"{value.name}": {name}}} if {byte} else {{}})']
         elif value.kind != "tag":
-            fields[value.name] = name
-    pairs = ", ".join(f'"{name}": {expression}' for name, expression in fields.items())
-    return [*lines, f"items.append(blank(layers[{list_field.layers.index(layer)}], {{{pairs}}}))"]
+            pairs.append(f'"{value.name}": {name}')
+    return [*lines, f"items.append(blank(layers[{list_field.layers.index(layer)}], {{{', '.join(pairs)}}}))"]
 
 
 def reader_function(list_field: Any) -> str:
-    """Return the source of ``read_digest`` or ``read_delta``, depending on the field."""
+    """Return the source of the function that reads a list, such as ``read_digest``."""
     parameters = "most: int, layers: Any, leniently: bool"
     setup = ["text = utf8_text if leniently else bytes.decode"]
 
@@ -88,6 +94,9 @@ def encode_expression(value: Value) -> str:
     """Return the code that converts a writer's parameters to the number or bytes to write for a value."""
     if value.kind == "address":
         return f"socket_bytes({value.fields[1].name}, {value.fields[2].name})"
+    if value.kind == "optional":
+        byte, number = (variable_name(field.name) for field in value.fields)
+        return f"(_write_B{value.number_format}({byte}, {number}) if {byte} else _write_B({byte}))"
     if value.kind == "text":
         return f'{variable_name(value.name)}.encode("utf-8", "surrogateescape")'
     return variable_name(value.name)
@@ -100,8 +109,7 @@ def writer_parameters(layer: Any) -> list[str]:
         for value in values:
             if value.kind == "tag":
                 continue
-            # If a value has several fields, the first is its length or IP version.
-            for field in value.fields[1:] or value.fields:
+            for field in filterfalse(measured_by, value.fields):
                 defaults[variable_name(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
     return [f"{name}: Any{default}" for name, default in defaults.items()]
 
@@ -117,7 +125,7 @@ def writer_function(layer: Any) -> str:
     if parameters:
         signature += ", *, " + ", ".join(parameters)
     lines = [f'"""Return the bytes of a {layer.__name__}."""']
-    if len(layouts(layer)) > 1:
+    if len(layouts(layer)) > 1 or presence_bytes(layer):
         lines += [block("for guard in item.guards:", ["guard.check(item)"]), "protocol = item.protocol_version()"]
     lines += branch_on_protocol(layer, lambda values: statements.write(values, encode_expression))
     return block(f"def write_{snake_case(layer.__name__)}({signature}) -> bytes:", lines)
@@ -125,9 +133,14 @@ def writer_function(layer: Any) -> str:
 
 def module_source() -> str:
     """Return the source of wire/generated.py."""
-    functions = "\n\n\n".join([reader_function(DIGEST), reader_function(DELTA), *map(writer_function, layers.ITEMS)])
+    functions = "\n\n\n".join([*map(reader_function, LISTS.values()), *map(writer_function, layers.ITEMS)])
     writers = ", ".join(f'"{layer.__name__}": write_{snake_case(layer.__name__)}' for layer in layers.ITEMS)
     constants = define_constants(functions)
     return MODULE_TEMPLATE.format(
-        head=FILE_HEADER, checksum=layers.CHECKSUM, constants=constants, functions=functions, writers=writers
+        head=FILE_HEADER,
+        checksum=layers.CHECKSUM,
+        constants=constants,
+        functions=functions,
+        readers=statements.readers_table(),
+        writers=writers,
     )

@@ -24,7 +24,7 @@ from scapy_chitchat.node.heartbeat_wait import MAX_SECONDS, HeartbeatWait
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError, probe_target
 from scapy_chitchat.node.probe_answers import ToldMember
-from scapy_chitchat.node.requests import VERSIONS
+from scapy_chitchat.node.requests import PROBE_ORDER, USUAL_VERSIONS
 from scapy_chitchat.util.text import harmless_json, matches, name_in_table, printable
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
@@ -38,7 +38,7 @@ MAX_NAMES = 5
 PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
 """The values of ``--protocol``."""
 
-_TRIED = ", then ".join(str(version.value) for version in reversed(VERSIONS))
+_TRIED_LAST = "".join(f", then {version:d}" for version in PROBE_ORDER if version not in USUAL_VERSIONS)
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ class QueryOptions:
         str,
         Option(
             f"--protocol {'|'.join(PROTOCOLS)}",
-            f"Protocol version. auto tries {_TRIED} (for nodes older than 0.12).",
+            f"Protocol version. auto tries 1, then 0 (for nodes older than 0.12){_TRIED_LAST}.",
             callback=partial(check_choice, PROTOCOLS),
             autocompletion=PROTOCOLS.copy,
         ),

@@ -286,17 +286,17 @@ def _contents(values: JsonObject, *, is_complete: bool) -> dict[str, str]:
     In that case the entries of the lists are dicts, whereas a valid message has records.
     """
     summaries = {"cluster_id": ""}  # reserves the first position, although the cluster ID comes last on the wire
-    last_list = "delta" if "delta" in values else "digest"
+    partial_lists = () if is_complete else [name for name, value in values.items() if isinstance(value, list)][-1:]
     for name, value in values.items():
-        at_least = "at least " if not is_complete and name == last_list else ""
-        if name == "digest":
-            summaries[name] = f"digest={at_least}{len(value)}"
-        elif name == "delta":
+        at_least = "at least " if name in partial_lists else ""
+        if name == "delta":
             ops = [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in value]
             nodes = counted(ops.count("Node"), "node")
             keys = counted(ops.count("KeyValue"), "key")
             summaries[name] = f"delta={at_least}{nodes}/{keys}"
-        elif name not in ("type", "version") and value is not UNSET:
+        elif isinstance(value, (tuple, list)):
+            summaries[name] = f"{name}={at_least}{len(value)}"
+        elif name not in ("type", "version") and value is not UNSET and value is not None:
             label = name.replace("cluster_id", "cluster")
             summaries[name] = f"{label}={printable(value)}"
     return {name: text for name, text in summaries.items() if text}

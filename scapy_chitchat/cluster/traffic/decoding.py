@@ -133,7 +133,7 @@ class Roster(dict[tuple[str, int, str], int]):
         """Convert a digest from ``outline`` into columns. If a generation has several entries, the last one wins."""
         layout, values = outlined
         places, kept_entries = self._layouts.get(layout) or self._add_layout(outlined)
-        columns = [array("Q", values[column]) for column in layout.slices]
+        columns = [array("Q", column) for column in layout.numbers(values)]
         if kept_entries is not None:
             columns = [array("Q", map(column.__getitem__, kept_entries)) for column in columns]
         return Digest(places, *columns)

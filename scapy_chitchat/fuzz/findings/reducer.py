@@ -157,7 +157,9 @@ class Reducer:
             keep_if_fails(Ack(message.version, delta=message.delta))
 
     def _compress(self, message: Message, keep_if_fails: MessageFails) -> None:
-        """Try the message in V1, if this halves its size."""
+        """Try a V0 message in V1, if this halves its size."""
+        if message.version:
+            return
         compressed = structs.replace(message, version=1)
         if len(encode(compressed)) * 2 < len(encode(message)):
             keep_if_fails(compressed)
@@ -197,9 +199,12 @@ class Reducer:
         return message
 
     def _values_to_try(self, item: Item, field: str) -> Iterable[str | int]:
+        value = getattr(item, field)
+        if not isinstance(value, (str, int)):  # the message's version doesn't have the field, or it is optional
+            return ()
         if self._writes and field in VERSIONS:
             return HIGH_VERSIONS
-        return simpler(getattr(item, field), field)
+        return simpler(value, field)
 
 
 def is_bomb(data: bytes, limit: int = LARGEST_NARROWED) -> bool:

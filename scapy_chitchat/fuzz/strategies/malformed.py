@@ -28,7 +28,7 @@ from scapy_chitchat.records.codec import DecodeError, decode, encode, item_bytes
 from scapy_chitchat.records.places import length_fields, with_blocks
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wire import layers
-from scapy_chitchat.wire.conditions import inner, versioned_fields
+from scapy_chitchat.wire.conditions import inner, removed_numbers, versioned_fields
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.fields import measured_by
 from scapy_chitchat.wire.packet import WirePacket
@@ -81,10 +81,11 @@ _LOCAL_ADDRESS: dict[str, Any] = {"ip": "127.66.1.1", "port": 9}
 
 
 def _random_fields(layer: type[WirePacket]) -> dict[str, Any]:
-    """Return Scapy's random values for the fields of an item that all protocol versions have."""
+    """Return Scapy's random values for the fields of an item that V0 and V1 have."""
     values = dict(fuzz(layer()).default_fields)
     for field in versioned_fields(layer):
-        values.pop(field.name, None)
+        if field.name not in removed_numbers(layer):
+            values.pop(field.name, None)
     return {name: _LOCAL_ADDRESS.get(name, value) for name, value in values.items() if isinstance(value, VolatileValue)}
 
 

@@ -13,12 +13,15 @@ from msgspec import structs
 from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.strategies.messages import as_case, ordinary_message
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages, strategy
+from scapy_chitchat.records import classes
 from scapy_chitchat.records.base import Record
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.wire import layers
-from scapy_chitchat.wire.conditions import versioned_fields
-from scapy_chitchat.wire.fields import StringField
+from scapy_chitchat.wire.conditions import BareField, inner, presence_bytes, versioned_fields
+from scapy_chitchat.wire.fields import KnownByteField, StringField
+from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 R = TypeVar("R", bound=Record)
@@ -50,19 +53,34 @@ def _filled(draw: Draw, record: R) -> R:
     """Return a message or an item with drawn values in the fields that depend on the version, also in its items."""
     name = type(record).__name__
     layer = getattr(layers, f"Chitchat{name}" if isinstance(record, Message) else name)
-    versioned = {field.name: field for field in versioned_fields(layer)}
+    fields = {field.name: inner(field) for field in layer.fields_desc}
     values: dict[str, Any] = {}
-    for key in record.__struct_fields__:
-        old, field = getattr(record, key), versioned.get(key)
-        if isinstance(old, tuple):
+    for key in filter(fields.__contains__, record.__struct_fields__):
+        old, field = getattr(record, key), fields[key]
+        if field in versioned_fields(layer) or (isinstance(field, KnownByteField) and field.first_versions):
+            values[key] = _drawn_value(draw, layer, field)
+        elif isinstance(old, tuple):
             values[key] = tuple(_filled(draw, item) for item in old)
-        elif isinstance(field, StringField):
-            values[key] = draw.long_text() if draw.chance(1) else draw.text()
-        elif field is not None and hasattr(field, "i2s"):
-            values[key] = draw.pick(list(field.i2s.values()))
-        elif field is not None:
-            values[key] = min(draw.number(), 256**field.sz - 1)
     return structs.replace(record, **values)
+
+
+def _drawn_value(draw: Draw, layer: type[WirePacket], field: BareField) -> object:
+    """Return a value for one of a layer's fields, in the form that its record has."""
+    if isinstance(field, ItemsField):
+        return tuple(_drawn_item(draw, field.layers[0]) for _ in range(draw.below(4)))
+    if isinstance(field, StringField):
+        return draw.long_text() if draw.chance(1) else draw.text()
+    if isinstance(field, KnownByteField):
+        return draw.pick(list(field.i2s.values()))
+    if field.name in presence_bytes(layer) and draw.chance(30):
+        return None
+    return min(draw.number(), 256**field.sz - 1)
+
+
+def _drawn_item(draw: Draw, layer: type[WirePacket]) -> object:
+    record = getattr(classes, layer.__name__)
+    fields = [inner(field) for field in layer.fields_desc if field.name in record.__struct_fields__]
+    return record(**{field.name: _drawn_value(draw, layer, field) for field in fields})
 
 
 if VERSIONS:

@@ -364,7 +364,8 @@ static void check_message(message_t *message)
         report_error(message, checks->deferred.code, checks->deferred.item, "%s", checks->deferred.detail);
         return;
     }
-    const unsigned size = MAX(message->ends[LIST_DIGEST], HEADER_SIZE) - HEADER_SIZE;
+    const unsigned start = MAX(message->streams[LIST_DIGEST].start, HEADER_SIZE); /* in V0, it follows the header */
+    const unsigned size = MAX(message->ends[LIST_DIGEST], start) - start;
     if (size <= DIGEST_NEAR_LIMIT)
         return;
     if (message->was_read[LIST_DIGEST])

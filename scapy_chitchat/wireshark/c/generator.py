@@ -44,7 +44,7 @@ _FIELD_KINDS = {
 _MEMBER_ORDER = (
     "kind", "field", "name", "size", "breaks", "expected", "room", "repeated", "last", "compressed", "refused_as",
     "short_as", "names", "time", "field_v6", "list", "is_counted", "holds", "presence", "equals", "of_message",
-    "type", "data", "size_from", "value", "other",
+    "type", "data", "size_from", "value", "other", "is_minimum", "since",
 )  # fmt: skip
 """The order in which the members of a field_t are written."""
 
@@ -185,6 +185,8 @@ def _value_members(field: specs.ValueField, struct: str) -> _Members:
         members |= {"expected": field.expected, "room": field.min_message_size}
     elif isinstance(field, specs.Enumeration):
         members |= {"names": f"NAMES_{field.value_names_key}", "breaks": "true" if field.stops_if_invalid else None}
+        first_versions = [f"[{value}] = {version}" for value, version in field.first_versions.items()]
+        members["since"] = "(const uint8_t[256])" + _braces(*first_versions) if first_versions else None
     elif isinstance(field, specs.Address):
         members["field_v6"] = f"&field_{field.key}v6"
     return members
@@ -215,6 +217,7 @@ def _condition_members(condition: specs.Condition, struct: str) -> _Members:
         "other": f"offsetof({'values_t' if tests_header else struct}, {condition.field_name})",
         "of_message": _literal(tests_header),
         "equals": condition.value,
+        "is_minimum": "true" if condition.is_minimum else None,
     }
 
 

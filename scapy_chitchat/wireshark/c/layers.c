@@ -30,8 +30,7 @@ static inline bool read_field(reader_t *reader, const field_t *field, void *valu
             show_time(reader, *field->time, *number);
         return true;
     case KNOWN:
-        return take_known_byte(reader, *field->field, field->name, field->names, field->refused_as, field->short_as,
-                               field->breaks, number);
+        return take_known_byte(reader, field, number);
     case MAGIC:
         return take_magic(reader, *field->field, field->name, field->size, field->expected, field->room,
                           field->short_as, field->refused_as, number);
@@ -58,7 +57,8 @@ static inline bool is_field_present(message_t *message, const field_t *field, vo
     if (field->presence == ALWAYS)
         return true;
     void *owner = field->of_message ? &message->values : values;
-    const bool is_equal = *number_at(owner, field->other) == field->equals;
+    const uint64_t other = *number_at(owner, field->other);
+    const bool is_equal = field->is_minimum ? other >= field->equals : other == field->equals;
     return field->presence == ONLY_IF ? is_equal : !is_equal;
 }
 

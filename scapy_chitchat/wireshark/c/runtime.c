@@ -221,25 +221,27 @@ static inline bool take_bytes(
     return true;
 }
 
-/* Reads a byte that must be one of the values in `names`. field_t explains the other arguments. */
-static inline bool take_known_byte(reader_t *reader, int field, const char *name, const value_string *names,
-                                   code_t refused_as, code_t short_as, bool breaks, uint64_t *value)
+/* Reads a byte that must be one of the field's `names`, and exist in the message's protocol version. */
+static inline bool take_known_byte(reader_t *reader, const field_t *field, uint64_t *value)
 {
     unsigned at;
-    TRY(take(reader, name, 1, short_as, &at));
+    TRY(take(reader, field->name, 1, field->short_as, &at));
     *value = reader->bytes[at];
-    if (try_val_to_str((uint32_t)*value, names)) {
-        show(reader, field, at, 1, ENC_NA);
+    if (try_val_to_str((uint32_t)*value, field->names)) {
+        proto_item *item = show(reader, *field->field, at, 1, ENC_NA);
+        if (field->since && reader->message->values.version < field->since[*value])
+            report_error(reader->message, field->refused_as, item, "%s %u needs version %u%s", field->name,
+                         (unsigned)*value, field->since[*value], stream_position(reader, at));
         return true;
     }
     proto_item *item = reader->tree;
-    if (breaks)
+    if (field->breaks)
         reader->at = at; /* the byte will be shown as part of the unparsed rest */
     else
-        item = show(reader, field, at, 1, ENC_NA);
-    report_error(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
-                 known_values(reader->message, names), stream_position(reader, at));
-    return !breaks;
+        item = show(reader, *field->field, at, 1, ENC_NA);
+    report_error(reader->message, field->refused_as, item, "%s is %u; expected one of %s%s", field->name,
+                 (unsigned)*value, known_values(reader->message, field->names), stream_position(reader, at));
+    return !field->breaks;
 }
 
 /* Reads the magic number. A node first checks that the message has at least `room` bytes, so we do too. */

@@ -118,7 +118,7 @@ static bool read_blocks(reader_t *reader, const field_t *blocks)
     proto_tree *tree = reader->tree;
     const unsigned start = reader->at;
     const list_t *list = &LISTS[blocks->list];
-    reader->message->streams[blocks->holds] = (block_stream_t){ .is_present = true };
+    reader->message->streams[blocks->holds] = (block_stream_t){ .is_present = true, .start = start };
     proto_tree *branch = NULL;
     if (tree && is_wanted(reader->message, list->fields))
         branch = open_branch(reader, *list->field, *list->branch);

@@ -41,11 +41,13 @@ typedef struct {
     size_t other;
     bool of_message; /* `other` is in the message's values, not this layer's */
     uint64_t equals;
+    bool is_minimum; /* any higher number counts as equal */
 
     /* The rest only applies to some kinds. */
     unsigned size; /* NUMBER, KNOWN, MAGIC: in bytes */
     int *time; /* NUMBER: the field for showing it as a date, or NULL */
     const value_string *names; /* KNOWN: the valid values */
+    const uint8_t *since; /* KNOWN: the first protocol version of each value, or NULL if V0 has them all */
     bool breaks; /* KNOWN: nothing after an invalid value can be parsed */
     uint64_t expected; /* MAGIC */
     unsigned room; /* MAGIC: the number of bytes that a node requires before it checks the value */
@@ -89,6 +91,7 @@ typedef struct {
     uint8_t *bytes;
     size_t size;
     size_t capacity;
+    unsigned start; /* the offset of the first block in the message */
     unsigned blocks;
     bool is_stopped; /* after an error or the size limit, further blocks are ignored */
     bool is_closed; /* the closing block was read */

@@ -153,6 +153,9 @@ class FieldWriter:
         else:
             self._out.add(f"local leaf = show.{field.key} and {self._add_to_tree(field)}")
             self._out.add_if(is_invalid, f"unknown_value(reader, at, leaf, {details})")
+            if field.first_versions:
+                arguments = f"{quoted(field.name)}, {literal(field.first_versions)}, {quoted(field.invalid_code)}"
+                self._out.add(f"check_first_version(reader, at, leaf, {arguments})")
 
     def _store_in_message(self, field: specs.ValueField) -> None:
         """Save a header or body field in ``message.values`` for the handwritten modules, unless it's only framing."""

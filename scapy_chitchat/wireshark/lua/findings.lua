@@ -146,6 +146,14 @@ local function unknown_value(reader, at, leaf, name, names, code)
   refuse(reader.message, code, leaf, describe_unknown(reader, at, name .. " is", names) .. where(reader, at))
 end
 
+-- Reports a value that only a later protocol version has. `first_versions` has that version for each such value.
+local function check_first_version(reader, at, leaf, name, first_versions, code)
+  local value = byte(reader.bytes, at + 1)
+  if reader.message.values.version < (first_versions[value] or 0) then
+    refuse(reader.message, code, leaf, format("%s %d needs version %d%s", name, value, first_versions[value], where(reader, at)))
+  end
+end
+
 local function break_at_value(reader, at, tree, name, names, code)
   return break_off(reader, at, tree, code, describe_unknown(reader, at, name .. " is", names))
 end
@@ -158,6 +166,7 @@ return {
   break_at_ip_version = break_at_ip_version,
   break_at_value = break_at_value,
   break_off = break_off,
+  check_first_version = check_first_version,
   check_text = check_text,
   describe_unknown = describe_unknown,
   need_room = need_room,

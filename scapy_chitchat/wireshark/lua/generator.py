@@ -37,8 +37,8 @@ _IMPORTS = {
         "ADDRESS_SIZES", "add_text", "add_time", "address_text", "decimal", "little_endian", "printable",
     ),
     'require("findings")': (
-        "break_at_ip_version", "break_at_value", "check_text", "need_room", "refuse", "too_short", "unknown_value",
-        "wrong_magic",
+        "break_at_ip_version", "break_at_value", "check_first_version", "check_text", "need_room", "refuse",
+        "too_short", "unknown_value", "wrong_magic",
     ),
     'require("lists")': ("read_items",),
     'require("stream")': ("read_blocks", "read_contents"),

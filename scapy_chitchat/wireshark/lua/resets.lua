@@ -5,8 +5,6 @@
 
 local Values = require("values")
 
-local MAX_VERSION_OFFSET = 16 -- in a digest entry, counted from the heartbeat
-
 local idle_resets -- by frame, and then by the identity of the generation that is reset
 
 local function forget()
@@ -32,7 +30,7 @@ local function note_reset(receiver, frame, identity, gc_version)
   local is_idle
   if index then
     local generation = digest.entries[index]
-    local max_version = Values.decimal(digest.bytes, digest.entries.heartbeats_at[index] + MAX_VERSION_OFFSET)
+    local max_version = Values.decimal(digest.bytes, digest.entries.max_versions_at[index])
     is_idle = max_version == "0" or receiver.resets[generation] == gc_version
     receiver.resets[generation] = gc_version
   else

@@ -57,9 +57,14 @@ class Scope:
         """Return an expression that is true if a condition holds, and mark any variable in it as used."""
         name = condition.field_name
         operator = "~=" if condition.is_negated else "=="
+        if condition.is_minimum:
+            operator = "<" if condition.is_negated else ">="
         if condition.is_in_header:
             return f"reader.message.values.{name} {operator} {self._constant(self._header, name, condition.value)}"
-        return f"{self.value(name)} {operator} {self._constant(self.layer, name, condition.value)}"
+        value = self.value(name)
+        if self.layer.fields[name].condition:  # a field that isn't on the wire is nil here, but 0 in Scapy and C
+            value = f"({value} or 0)"
+        return f"{value} {operator} {self._constant(self.layer, name, condition.value)}"
 
     def _constant(self, layer: LayerSpec, field_name: str, value: int) -> str:
         """Return a constant such as STATUS_DELETE for a field's value, or just the number if it has no usable name."""

@@ -47,7 +47,7 @@ end
 -- Remembers a digest that was read entry by entry, unless its message has findings.
 local function keep_digest(message, digest)
   local entries = digest.entries
-  if not entries or entries.has_extra_fields or message.remarks then
+  if not entries or entries.has_other_layout or message.remarks then
     return
   end
   local is_already_kept = entries.version ~= nil

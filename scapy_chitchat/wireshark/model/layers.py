@@ -16,7 +16,7 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire import fields as wire
 from scapy_chitchat.wire.blocks import BlocksField
-from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf, Unless
+from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf, Since, Unless
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.protocol import FIRST_VERSIONS
 from scapy_chitchat.wire.stream import decompress_block
@@ -121,7 +121,7 @@ class Tables:
                 return self._item_list(field, common)
             case BlocksField():
                 return self._stream(layer, field, common)
-        has_date = layer in self._structure.items and field.name in DATE_FIELDS
+        has_date = layer in self._structure.items and field.name in DATE_FIELDS and field.sz == 8
         date_key = self._structure.key(layer, DATE_FIELDS[field.name]) if has_date else None
         return specs.Number(*common, size=field.sz, date_key=date_key)
 
@@ -136,7 +136,9 @@ class Tables:
         # In an item's conditions, "version" is the protocol version even if the item has its own field with that name.
         is_in_header = (when.field == VERSION) if is_item else not is_own_field
         is_negated = not when.holds(when.equals)
-        return specs.Condition(when.field, int(when.equals), is_negated=is_negated, is_in_header=is_in_header)
+        return specs.Condition(
+            when.field, int(when.equals), is_negated, is_in_header, is_minimum=isinstance(when, Since)
+        )
 
     def _enumeration(self, layer: Layer, field: wire.KnownByteField, common: _Common) -> specs.Enumeration:
         value_names_key = self._registry.by_key[self._structure.key(layer, field.name)].value_names_key
@@ -147,6 +149,7 @@ class Tables:
             value_names_key=value_names_key,
             stops_if_invalid=field.breaks,
             is_tag=self._structure.is_tag(layer, field),
+            first_versions=field.first_versions,
             invalid_code=field.refused_as,
             truncated_code=field.short_as,
         )
@@ -164,7 +167,7 @@ class Tables:
 
     def _stream(self, layer: Layer, field: BlocksField, common: _Common) -> specs.Stream:
         type_name = field.packed.packed_as
-        if isinstance(field.last, Unless) or field.last.field != type_name:
+        if isinstance(field.last, (Unless, Since)) or field.last.field != type_name:
             place = f"{layer.__name__}.{field.name}"
             raise CannotDescribeError(f"{place}: `last` must be an OnlyIf that tests the block's type")
         block = self._item_spec(field.block)
@@ -188,7 +191,7 @@ def _conditional_summaries(item: Layer, fields: Mapping[str, specs.FieldSpec]) -
     for when, template in item.item_summaries.items():
         if when is None:
             continue
-        if isinstance(when, Unless) or not isinstance(fields.get(when.field), specs.Number):
+        if isinstance(when, (Unless, Since)) or not isinstance(fields.get(when.field), specs.Number):
             problem = "a summary's condition must be an OnlyIf that tests a number in the item"
             raise CannotDescribeError(f"{item.__name__}: {problem}")
         summaries[specs.Condition(when.field, int(when.equals))] = _parse_summary(item, template, fields)

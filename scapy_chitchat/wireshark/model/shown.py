@@ -76,7 +76,7 @@ class ShownFields:
         """Add a field to ``by_key``, and return its key. For a layer's field, that equals ``Structure.key``."""
         key = shown.name.removeprefix(f"{self._prefix}.").replace(".", "_")
         if self.by_key.setdefault(key, shown) != shown:
-            raise CannotDescribeError(f"{key}: two different fields have this name")
+            raise CannotDescribeError(f"{key}: two different fields have this name, so rename one of them")
         return key
 
     def _describe_layer(self, layer: Layer) -> Iterator[ShownField]:
@@ -115,8 +115,8 @@ class ShownFields:
 
     def _meaning(self, layer: Layer, field: BareField) -> str:
         """Return the sentence that explains a field to Wireshark users."""
-        # The header's version and type are documented in the layers of the bodies.
-        documented_in = self._structure.messages if layer is self._structure.root else [layer]
+        # The header and the bodies share their filter names, so the first of them to describe a name speaks for all.
+        documented_in = self._structure.messages if layer in self._structure.messages else [layer]
         for candidate in documented_in:
             if field.name in candidate.field_docs:
                 return candidate.field_docs[field.name]

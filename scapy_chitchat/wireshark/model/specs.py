@@ -25,6 +25,7 @@ class Condition:
     value: int
     is_negated: bool = False  # the field must differ from the value, instead of being equal to it
     is_in_header: bool = False  # the field is in the message header, and not in the layer that has the condition
+    is_minimum: bool = False  # any higher number counts as equal to the value
 
 
 @dataclass(frozen=True)
@@ -68,6 +69,7 @@ class Enumeration(CheckedNumber):
     value_names_key: str  # the identifier of `value_names` in the generated code
     stops_if_invalid: bool  # an invalid value makes the rest of the message unreadable
     is_tag: bool  # this is the first byte of a list item, and selects the item's layer
+    first_versions: Mapping[int, int]  # the first protocol version of each value that V0 doesn't have
 
 
 class IPVersion(CheckedNumber):

@@ -20,7 +20,7 @@ from tests.support.fuzzing import CONTEXT
 SEED_1_CHECKSUMS = [
     "e6e225d267b2ce58",  # as released
 ]
-"""A new strategy or deletion status changes the cases for every seed. If you add one, append the new checksum."""
+"""A new strategy, or a new status in V0, changes the cases for every seed. If you add one, append the new checksum."""
 
 
 def checksum(text):

@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Refuses the changes to the layers that would generate fine, but break the package's handwritten code.
+
+Each error is one sentence that names the field and says what to do. values.py refuses fields that it can't read at all.
+"""
+
+from __future__ import annotations
+
+from enum import EnumMeta
+from typing import Any, get_args
+
+from scapy.fields import LELongField
+
+from scapy_chitchat.records.classes import DeltaItem
+from scapy_chitchat.wire import headers, layers, protocol
+from scapy_chitchat.wire.conditions import inner, presence_bytes, removed_numbers
+from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField, TagField
+from scapy_chitchat.wire.lists import BlocksField, ItemsField
+from scapy_chitchat.wire.packet import WirePacket
+from tools.codec.values import DELTA, LISTS, UnsupportedError, layouts
+
+_ID = {"node_id": StringField, "generation_id": LELongField, "ip": AddressField}
+RELEASED: dict[Any, dict[str, type]] = {
+    layers.ChitchatSyn: {"digest": ItemsField, "cluster_id": StringField},
+    layers.ChitchatSynAck: {"digest": ItemsField, "delta_blocks": BlocksField},
+    layers.ChitchatAck: {"delta_blocks": BlocksField},
+    layers.NodeDigest: _ID | dict.fromkeys(("heartbeat", "last_gc_version", "max_version"), LELongField),
+    layers.NodeOp: _ID | dict.fromkeys(("last_gc_version", "from_version_excluded"), LELongField),
+    layers.KeyValueOp: {"key": StringField, "value": StringField, "version": LELongField, "status": KnownByteField},
+    layers.SetMaxVersionOp: {"max_version": LELongField},
+}
+"""The fields of V0 and V1 that handwritten code reads, in their order on the wire."""
+
+REMOVABLE = {"NodeDigest.last_gc_version", "NodeOp.last_gc_version", "NodeOp.from_version_excluded"}
+REMOVABLE |= {"SetMaxVersionOp.max_version"}
+"""Those that can read as 0. Without any of the others, we couldn't track nodes or tell whether a message is valid."""
+
+_C_KEYWORDS = {"auto", "case", "char", "const", "default", "float", "int", "long", "short", "signed", "static", "unix"}
+_JSON_KEYS = {"frame", "source", "destination", "length", "wire_length", "tunnel", "error", "findings"}
+_READERS = {"blocks", "message", "record"}  # a list's reader is called read_NAME
+
+
+def check_layers() -> None:
+    """Raise UnsupportedError if a change to the layers breaks an assumption in the package's handwritten code."""
+    _check_framing()
+    _check_first_versions()
+    for layer in (*layers.MESSAGES.values(), *layers.ITEMS):
+        for field in map(inner, layer.fields_desc):
+            _check_field(layer, field)
+            if isinstance(field, ItemsField):
+                _check_list(layer, field)
+    for layer, released in RELEASED.items():
+        _check_released_fields(layer, released)
+
+
+def _check_framing() -> None:
+    header = [(field.name, field.sz) for field in layers.Chitchat.fields_desc]
+    if header != [("magic", headers.VERSION_AT), ("version", 1), ("type", headers.HEADER_SIZE - headers.TYPE_AT)]:
+        raise UnsupportedError("the header has changed: update wire/headers.py, records/errors.py and check_layers")
+    block = {(field.name, field.sz) for field in layers.Block.fields_desc if field.name != "data"}
+    for name, _ in sorted(block ^ {("type", 1), ("len", 2)}):
+        raise UnsupportedError(f"Block.{name}: blocks are read by hand, so update wire/items.py and check_layers")
+    for layer in DELTA.layers:
+        if not isinstance(layer.fields_desc[0], TagField):
+            raise UnsupportedError(f"{layer.__name__}.{layer.fields_desc[0].name}: put it after the operation's tag")
+    record_names = [record.__name__ for record in get_args(DeltaItem)]
+    layer_names = [DELTA.by_tag[tag].__name__ for tag in sorted(DELTA.by_tag)]
+    if record_names != layer_names:
+        raise UnsupportedError("records/classes.py: DeltaItem must have one record per operation, in tag order")
+
+
+def _check_first_versions() -> None:
+    enums = [value for value in vars(protocol).values() if isinstance(value, EnumMeta)]
+    for name in protocol.FIRST_VERSIONS:
+        owners = [enum for enum in enums if name in enum.__members__]
+        if owners not in ([protocol.MessageType], [protocol.DeltaOpTag], [protocol.DeletionStatus]):
+            raise UnsupportedError(
+                f"FIRST_VERSIONS[{name!r}]: use the name of a message type, operation or deletion status, and make "
+                "sure that no other enum in wire/protocol.py has that name"
+            )
+
+
+def _check_field(layer: Any, field: Any) -> None:
+    place = f"{layer.__name__}.{field.name}"
+    taken = _C_KEYWORDS if layer in layers.ITEMS else _C_KEYWORDS | _JSON_KEYS | _READERS
+    if field.name in taken or hasattr(WirePacket, field.name):
+        raise UnsupportedError(f"{place}: rename it, because Scapy, C or our own code already uses that name")
+    if type(field) is KnownByteField and field.refused_as != "bad-status":
+        from scapy_chitchat.records.checks import CODES  # this loads the old generated code, so we avoid it if we can
+
+        if field.refused_as not in CODES:
+            raise UnsupportedError(f"{place}: add its finding code, {field.refused_as}, to CODES in records/checks.py")
+
+
+def _check_list(layer: Any, items: Any) -> None:
+    place = f"{layer.__name__}.{items.name}"
+    if layer in layers.ITEMS:
+        raise UnsupportedError(f"{place}: an item can't contain a list, so move the list into a message")
+    if (items.layers, items.blocks_from) != (LISTS[items.name].layers, LISTS[items.name].blocks_from):
+        raise UnsupportedError(f"{place}: another message has a different list with this name, so rename one of them")
+    if items is DELTA or items is layers.DIGEST[-1]:
+        return
+    kinds = {value.kind for _, values in layouts(items.layers[0]) for value in values}
+    is_plain = len(items.layers) == 1 and kinds <= {"number", "optional", "choice", "text"}
+    if items.blocks_from or not is_plain:
+        raise UnsupportedError(f"{place}: give a new list a count and a single layer, with no tag, address or blocks")
+
+
+def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
+    declared = {field.name: type(inner(field)) for field in layer.fields_desc if field.name in released}
+    for name in released.keys() - declared.keys():
+        raise UnsupportedError(f"{layer.__name__}.{name}: V0 and V1 still have it, so keep it, with a Before condition")
+    for (name, field_class), expected in zip(declared.items(), released.items(), strict=True):
+        if (name, field_class) != expected or name in presence_bytes(layer):
+            raise UnsupportedError(
+                f"{layer.__name__}.{name}: a field can't be retyped or moved, so keep it as it is with a Before "
+                "condition, and give the new version a field with another name"
+            )
+    for protocols, values in layouts(layer):
+        for name in sorted(released.keys() - {field.name for value in values for field in value.fields}):
+            place = f"{layer.__name__}.{name}"
+            if place not in REMOVABLE or name not in removed_numbers(layer):
+                raise UnsupportedError(
+                    f"{place} is missing in protocol version {protocols[0]}, but the checks and the diagnosis need "
+                    "it: keep it, or update the code that reads it and then RELEASED in tools/codec/checks.py"
+                )
