@@ -27,16 +27,17 @@ from typing import Any
 import zstandard
 from msgspec.structs import asdict
 
-from scapy_chitchat import CaptureError, Message, SynRecord, decode, encode, read_messages, sent_messages
+from scapy_chitchat import CaptureError, Chitchat, Message, SynRecord, decode, encode, read_messages, sent_messages
 from scapy_chitchat.capture import Counters, Datagram, expand, notes
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.layers import ITEMS, TYPE_NAMES
 from scapy_chitchat.net.packets import Endpoints
 
 PREFIXES = {"value": "v", "key": "k", "cluster_id": "cluster", "node_id": "node"}
+BODIES = [body for _, body in Chitchat.payload_guess]
+ITEMS = [item for body in BODIES for field in body.fields_desc for item in getattr(field, "layers", ())]
 ENUM_FIELDS = {
-    TYPE_NAMES.get(layer, layer.__name__): {field.name for field in layer.fields_desc if hasattr(field, "i2s")}
-    for layer in (*TYPE_NAMES, *ITEMS)
+    layer.__name__.removeprefix("Chitchat"): {field.name for field in layer.fields_desc if hasattr(field, "i2s")}
+    for layer in (*BODIES, *ITEMS)
 }
 """For each record, the fields that are strings in it but only numbers on the wire, such as a key's status."""
 MAX_MESSAGE_SIZE = 65_507

@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 import inspect
 import warnings
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -110,10 +110,11 @@ def with_different(function: Callable[..., Any]) -> Any:
     return call
 
 
-def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[..., bytes]:
+def with_plain_values(layer: type, writer: Callable[..., bytes], removed: Container[str]) -> Callable[..., bytes]:
     """Return the ``pack`` method for an item's layer, given a ``writer`` that takes an item and keyword values.
 
-    The method also accepts the deprecated form, which has no item and passes the values in field order.
+    The method also accepts the deprecated form, which has no item and passes the values in field order. Those
+    include the ``removed`` numbers, although the writer doesn't require them.
     """
 
     @functools.wraps(writer)
@@ -127,8 +128,8 @@ def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[...
         name = layer.__name__
         warn(f"{name}.pack without an item", f"bytes({name}(...))")
         _, *parameters = inspect.signature(writer).parameters.values()
-        required = [parameter for parameter in parameters if parameter.default is parameter.empty]
-        former = [parameter.replace(kind=parameter.POSITIONAL_OR_KEYWORD) for parameter in required]
+        names = [param.name for param in parameters if param.default is param.empty or param.name in removed]
+        former = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
         return writer(layer(), **inspect.Signature(former).bind(*values, **named).arguments)
 
     return pack

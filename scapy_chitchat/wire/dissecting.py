@@ -75,8 +75,6 @@ def read_fields(pkt: WirePacket, data: bytes) -> bytes:
         name = bare.name
         is_conditional = bare is not field  # testing this first saves a call for most fields
         if is_conditional and not is_on_wire(field, pkt):
-            if holds_items(bare):
-                values[name] = []  # after a change of version, the user must not append to the shared default
             continue
         if stop and not _can_read_from_blocks(bare, as_read):
             values[name] = ABSENT

@@ -245,7 +245,12 @@ def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
 
 ADDRESS_TESTS = "tests/replay/test_declared_addresses.py"
 
-DISSECTOR_TESTS = [f"tests/wireshark/test_{name}.py" for name in ("dissector_matches_layers", "layer_changes")]
+DISSECTOR_TESTS = [
+    f"tests/wireshark/test_{name}.py" for name in ("declared_versions", "dissector_matches_layers", "layer_changes")
+]
+AFFECTED_TESTS = [*PROTOCOL_TESTS, *DISSECTOR_TESTS, ADDRESS_TESTS, "tests/wire", "tests/records"]
+
+REST_OF_PROJECT = [".ci", "CHANGELOG.md", "benchmarks", "dashboards", "examples", "lua", "pytest_scapy_chitchat.py"]
 
 # Like a contributor who has only installed the core extra.
 PYTHON_M_WITHOUT_OPTIONAL_LIBRARIES = """
@@ -274,8 +279,7 @@ ADDRESS_IN_FORGET_OP = """\
 def test_following_the_tutorial_passes_the_linter_and_the_tests_that_it_can_affect(tmp_path):
     pytest.importorskip("ruff")
     skip_if_applied("message-type")
-    rest_of_project = [".ci", "CHANGELOG.md", "benchmarks", "dashboards", "examples", "lua", "pytest_scapy_chitchat.py"]
-    project = PatchedProject(tmp_path, recipe="", also_copy=rest_of_project)
+    project = PatchedProject(tmp_path, recipe="", also_copy=REST_OF_PROJECT)
     for step in tutorial_steps():
         if isinstance(step, Command):
             project.python("-c", PYTHON_M_WITHOUT_OPTIONAL_LIBRARIES, *step.arguments)
@@ -284,12 +288,26 @@ def test_following_the_tutorial_passes_the_linter_and_the_tests_that_it_can_affe
 
     project.python("-m", "ruff", "check", "scapy_chitchat")
     project.python("-m", "ruff", "format", "--check", "scapy_chitchat")
-    affected = [*PROTOCOL_TESTS, *DISSECTOR_TESTS, ADDRESS_TESTS, "tests/wire", "tests/records"]
-    results = project.python("-m", "pytest", "-rp", *affected)
+    results = project.python("-m", "pytest", "-rp", *AFFECTED_TESTS)
 
     assert re.search(r"PASSED .*ChitchatLeave\.ip", results)
     for page in ("scapy.md", "python.md"):
         assert "ChitchatLeave" in (project.folder / "docs/reference" / page).read_text("utf-8")
+
+
+def test_recipes_for_a_new_version_pass_the_linter_and_the_tests_that_they_can_affect_together(tmp_path):
+    pytest.importorskip("ruff")
+    names = ["list", "optional-number", "removed-number", "version", "status"]
+    for name in names:
+        skip_if_applied(name)
+    project = PatchedProject(tmp_path, recipe="", also_copy=REST_OF_PROJECT)
+    for name in names:
+        project.python("-m", "tools.recipe", name)
+    project.python("-m", "tools.regenerate", "codec", "lua", "reference")
+
+    project.python("-m", "ruff", "check", "scapy_chitchat")
+    project.python("-m", "ruff", "format", "--check", "scapy_chitchat")
+    assert " passed" in project.python("-m", "pytest", "-q", *AFFECTED_TESTS)
 
 
 CLUSTER_ID_IN_LEAVE = """\

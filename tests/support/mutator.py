@@ -57,7 +57,7 @@ def corpus() -> list[bytes]:
         SetMaxVersionOp(max_version=12),
     ]
     messages = [
-        bytes(Chitchat(version=version) / body)
+        _in_version(body, version)
         for version in ProtocolVersion
         for body in (
             ChitchatSyn(cluster_id="prod", digest=entries),
@@ -70,6 +70,13 @@ def corpus() -> list[bytes]:
         small = [captured.data for captured in read_messages(path) if len(captured.data) < 2000]
         messages += random.Random(0).sample(small, 40)
     return messages
+
+
+def _in_version(body: Packet, version: int) -> bytes:
+    """Build a message by converting it from V0, which leaves out any number that the version has removed."""
+    message = Chitchat(bytes(Chitchat() / body))
+    message.version = version
+    return bytes(message)
 
 
 def _looks_like_address(text: str) -> bool:

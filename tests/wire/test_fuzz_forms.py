@@ -4,6 +4,7 @@
 import random
 from collections import defaultdict
 from collections.abc import Callable
+from functools import partial
 from itertools import filterfalse
 from typing import NamedTuple
 
@@ -24,10 +25,12 @@ from scapy_chitchat import (
     SetMaxVersionOp,
 )
 from scapy_chitchat.wire import fields, fuzzing, layers
-from scapy_chitchat.wire.conditions import OnlyIf
+from scapy_chitchat.wire.conditions import inner, versioned_fields
+from scapy_chitchat.wire.protocol import ProtocolVersion
+from tests.support.layer_versions import is_in_version
 from tests.wire.samples import draw
 
-DRAWS = 60
+DRAWS = 30 * len(ProtocolVersion)
 REBUILT_DRAWS = 15
 """Rebuilding is slow, and the forms draw much the same packets, so each one only rebuilds a few."""
 UNSENT_FIELD = {0: "digest_blocks", 1: "digest_count"}
@@ -71,14 +74,13 @@ def rebuilt(packet):
     return eval(packet.command(), dict(vars(layers)))
 
 
-def is_only_in_later_version(field):
+def is_only_in_later_version(layer, field):
     """Return whether a field belongs to a protocol version after V1, which FORMS doesn't cover."""
-    condition = getattr(field, "cond", None)
-    return isinstance(condition, OnlyIf) and condition.field == "version" and condition.equals > 1
+    return inner(field) in versioned_fields(layer) and not any(is_in_version(layer, field, v) for v in (0, 1))
 
 
 def assert_only_unset_fields_vary(original, draws, unsent=""):
-    for field in filterfalse(is_only_in_later_version, original.fields_desc):
+    for field in filterfalse(partial(is_only_in_later_version, type(original)), original.fields_desc):
         given = original.fields.get(field.name)
         values = [drawn.fields.get(field.name) for drawn in draws]
         if given and field.holds_packets:

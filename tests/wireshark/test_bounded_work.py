@@ -7,6 +7,7 @@ import pytest
 
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp, Syn
+from scapy_chitchat.wire import layers
 from tests.support import ROOT
 from tests.support.capture_files import pcap_bytes, udp_packet, write_datagrams
 from tests.support.dissecting import PROD_SYN, digest_entry, field_values
@@ -38,8 +39,9 @@ def run_lua(program):
 def test_long_node_id_counts_toward_tree_items_for_every_key_that_repeats_it(tshark, tmp_path):
     capture = write_datagrams(tmp_path / "long.pcap", [ack_with_keys(LONG_NAME, 90), ack_with_keys("n" * 200, 90)])
     fields = ("chitchat.finding", "chitchat.key_value_op.node_id")
+    room_for_110_keys = 110 * (len(layers.KeyValueOp.fields_desc) + 3)  # a key also has its own line and its node's ID
 
-    rows = field_values(tshark, capture, *fields, options=("-o", "chitchat.tree_items:1100"))
+    rows = field_values(tshark, capture, *fields, options=("-o", f"chitchat.tree_items:{room_for_110_keys}"))
 
     (long_finding, long_names), (short_finding, short_names) = rows
     assert long_finding == "tree-limit"

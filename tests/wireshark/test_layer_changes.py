@@ -9,7 +9,16 @@ from scapy.packet import Packet, bind_layers
 
 from scapy_chitchat.wire.conditions import OnlyIf, inner
 from scapy_chitchat.wire.fields import StringField, TagField
-from scapy_chitchat.wire.layers import CHITCHAT_ID, DELTA, Chitchat, ChitchatMessage, ChitchatSyn, NodeDigest, NodeOp
+from scapy_chitchat.wire.layers import (
+    CHITCHAT_ID,
+    DELTA,
+    Block,
+    Chitchat,
+    ChitchatMessage,
+    ChitchatSyn,
+    NodeDigest,
+    NodeOp,
+)
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import BlockType, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark import dissector
@@ -60,10 +69,14 @@ def extended_capture(tmp_path):
     entry_a, entry_b = (bytes(NodeDigest(node_id=name, max_version=7)) for name in "ab")
     cluster_id, racks, term = b"\x01\x00c", (pack("<Q", 8), pack("<Q", 9)), pack("<Q", 5)
     chitchat_id = entry_a[:-24]  # without the heartbeat and the two versions
+    # The new version keeps any fields that a recipe has added.
+    newest = Chitchat(version=NEW_VERSION) / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=n) for n in "ab"])
+    new_entries = [bytes(entry) + rack for entry, rack in zip(newest.digest, racks, strict=True)]
+    newest.digest_blocks = [Block(data=b"".join(new_entries)), Block(type=BlockType.NoMoreBlocks)]
     touch_op = bytes([NEW_TAG]) + b"\x03\x00old"
     messages = [
         header(1, MessageType.Syn) + stream(entry_a + entry_b) + cluster_id,
-        header(NEW_VERSION, MessageType.Syn) + stream(entry_a + racks[0] + entry_b + racks[1]) + cluster_id + term,
+        bytes(newest) + term,
         header(0, NEW_TYPE) + chitchat_id,
         header(0, MessageType.Ack) + stream(bytes(NodeOp(node_id="a")) + touch_op),
     ]

@@ -98,6 +98,8 @@ def _data_class_parameters(cls: type, public_names: list[str]) -> Iterator[str]:
 
 def format_default(default: object) -> str:
     """Return a default value as Python code. An options object such as ``Pace()`` is shown without arguments."""
+    if default is msgspec.UNSET:
+        return "UNSET"
     if isinstance(default, Enum):
         return repr(default.value)
     if isinstance(default, list):  # a layer's default is an instance of a subclass
