@@ -86,10 +86,11 @@ def apply_recipe(folder: Path, recipe: str) -> list[str]:
 
     If any hunk doesn't match, this raises RecipeError without changing any files.
     """
-    files = patched(read_files(folder, recipe), recipe)
-    for path, text in files.items():
+    originals = read_files(folder, recipe)
+    changed = {path: text for path, text in patched(originals, recipe).items() if text != originals[path]}
+    for path, text in changed.items():
         (folder / path).write_text(text, "utf-8", newline="\n")
-    return list(files)
+    return list(changed)
 
 
 def applied_names() -> list[str]:

@@ -26,7 +26,7 @@ from tests.support.capture_files import write_datagrams
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, output_of
 from tests.support.dissecting import digest_entry, field_values, info_column, matching_frames
-from tests.support.tsharks import both_dissectors
+from tests.support.tsharks import both_dissectors, last_tshark
 from tools.core_tests import PROTOCOL_TESTS
 from tools.recipe import apply_recipe
 
@@ -239,6 +239,24 @@ def test_new_status_that_means_deleted_is_analysed_like_delete(project_after):
     for command in ("timeline", "state"):
         expected = output_of(command, "--json", FIVE_NODES_PCAP).replace('"Delete"', '"Revoked"')
         assert project.output_of(command, "--json", revoked) == expected
+
+
+@both_dissectors
+def test_new_status_that_means_deleted_is_shown_like_delete_in_wireshark(project_after, tshark):
+    project = project_after("status")
+    revoked = write_rewritten(project, "new.pcap", datagrams_in(FIVE_NODES_PCAP), inside_copy.revoke_instead_of_delete)
+
+    expected = matching_frames(tshark, FIVE_NODES_PCAP, "chitchat.deletion")
+    assert project.call(matching_frames, tshark, revoked, "chitchat.deletion") == expected != []
+
+
+@last_tshark
+def test_new_status_that_means_deleted_is_marked_in_the_table_of_keys(project_after, tshark):
+    project = project_after("status")
+    revoked = write_rewritten(project, "new.pcap", datagrams_in(FIVE_NODES_PCAP), inside_copy.revoke_instead_of_delete)
+
+    expected = tshark.run(FIVE_NODES_PCAP, "-q", "-z", "chitchat,keys").count("[deleted]")
+    assert project.call(tshark.run, revoked, "-q", "-z", "chitchat,keys").count("[deleted]") == expected > 0
 
 
 # --- adapting a recipe ---

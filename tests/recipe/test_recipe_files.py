@@ -70,6 +70,12 @@ def test_apply_recipe_refuses_to_apply_a_recipe_twice(tmp_path):
     assert (tmp_path / "a.py").read_text() == "one\nnew\ntwo\n"
 
 
+def test_file_that_already_has_its_shared_hunk_is_not_listed_as_changed(tmp_path):
+    (tmp_path / "a.py").write_text("one\n")
+    (tmp_path / "b.py").write_text("one\nnew\n")
+    assert apply_recipe(tmp_path, INSERT_A_LINE + "--- b.py\n@@ shared\n one\n+new\n") == ["a.py"]
+
+
 def test_recipe_is_not_applied_again_after_another_has_added_a_line_in_the_same_place():
     files = patched(patched({"a.py": "one\n"}, INSERT_A_LINE), "--- a.py\n@@\n one\n+other\n")
     with pytest.raises(RecipeError, match="already has"):

@@ -15,6 +15,7 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.fuzz import Report
 from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.layers import AboutNode
+from scapy_chitchat.wire.packet import UnreadBytes
 from scapy_chitchat.wire.protocol import DeltaOpTag, ProtocolVersion, one_of
 from tools.reference import json_keys
 from tools.reference.markdown import code, paragraph
@@ -36,11 +37,15 @@ _LAYER_FIELDS = {
     "delta": "The changes that the receiver is missing, as a list of "
     f"{one_of(*(code(f'{tag.name}Op') for tag in DeltaOpTag))} layers.",
     "gossip_advertise_addr": "A shortcut for reading or setting `ip` and `port` as one string.",
+}
+"""Descriptions for layer fields that have no ``field_docs``, or that need different wording than in Wireshark."""
+
+_UNREAD_BYTES_FIELDS = {
     "code": 'The kind of error, such as "string-short" (see docs/reference/findings.md).',
     "reason": "A sentence saying where dissection stopped, and why.",
     "load": "The bytes that weren't dissected.",
 }
-"""Descriptions for layer fields that have no ``field_docs``, or that need different wording than in Wireshark."""
+"""Kept apart from the others, because a new field of a message could have one of these names."""
 
 _COMPUTED = "Filled in for you."
 """Marks computed fields such as lengths. The entries leave these out, because the introduction explains them."""
@@ -143,6 +148,8 @@ def computed_fields(layer: type[Packet]) -> list[str]:
 def _layer_fields(layer: type[Packet]) -> Iterator[Attribute]:
     computed = computed_fields(layer)
     descriptions = getattr(layer, "field_docs", {}) | dict.fromkeys(computed, _COMPUTED) | _LAYER_FIELDS
+    if issubclass(layer, UnreadBytes):
+        descriptions = _UNREAD_BYTES_FIELDS
     names = [field.name for field in layer.fields_desc]
     if issubclass(layer, AboutNode):
         names.insert(names.index("port") + 1, "gossip_advertise_addr")

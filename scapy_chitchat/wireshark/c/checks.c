@@ -290,7 +290,7 @@ static void note_change(reader_t *reader, struct checks *checks, text_t node_id,
 {
     message_t *message = reader->message;
     checks->keys++;
-    if (op->status != STATUS_DELETE) {
+    if (!DELETES_KEY[op->status]) {
         const change_t change = { node_id, op->key, op->value };
         const text_t highlighted_key = { (const uint8_t *)PRIORITY_KEY, sizeof PRIORITY_KEY - 1 };
         add_change(&checks->changes, change);

@@ -21,7 +21,9 @@ static const struct {
     unsigned request, answer;
 } ANSWERS[] = @ANSWERS@;
 
-#define STATUS_DELETE @DELETE@
+/* For each status of a key-value, whether it leaves a tombstone. */
+static const bool DELETES_KEY[256] = @DELETES_KEY@;
+
 #define TYPE_SYN @SYN@
 #define TYPE_SYN_ACK @SYN_ACK@
 #define TYPE_BAD_CLUSTER @BAD_CLUSTER@

@@ -316,7 +316,7 @@ local keys = { name = "keys", title = "Keys by node", fields = KEY_VALUE_FIELDS,
 
 local function key_labels(row)
   local owner = format("%s (%s)", shortened(row.node), generation_text(row.generation_id))
-  if row.status == "Delete" then
+  if Constants.DELETES_KEY_BY_NAME[row.status] then
     return owner, shortened(row.key) .. " [deleted]"
   end
   local tag = row.status == "DeleteAfterTtl" and " [TTL]" or ""
