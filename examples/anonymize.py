@@ -35,9 +35,9 @@ from scapy_chitchat.net.packets import Endpoints
 PREFIXES = {"value": "v", "key": "k", "cluster_id": "cluster", "node_id": "node"}
 BODIES = [body for _, body in Chitchat.payload_guess]
 ITEMS = [item for body in BODIES for field in body.fields_desc for item in getattr(field, "layers", ())]
+LAYERS = {body.__name__.removeprefix("Chitchat"): body for body in BODIES} | {item.__name__: item for item in ITEMS}
 ENUM_FIELDS = {
-    layer.__name__.removeprefix("Chitchat"): {field.name for field in layer.fields_desc if hasattr(field, "i2s")}
-    for layer in (*BODIES, *ITEMS)
+    record: {field.name for field in layer.fields_desc if hasattr(field, "i2s")} for record, layer in LAYERS.items()
 }
 """For each record, the fields that are strings in it but only numbers on the wire, such as a key's status."""
 MAX_MESSAGE_SIZE = 65_507
@@ -171,10 +171,9 @@ class Aliases:
         if fields.get("key") in self.kept_keys:
             kept.update(("key", "value"))
         for name, value in fields.items():
-            if name == "digest":
-                fields[name] = tuple(sorted(map(self.record, value), key=digest_order))
-            elif isinstance(value, tuple):
-                fields[name] = tuple(map(self.record, value))
+            if isinstance(value, tuple):
+                items = map(self.record, value)
+                fields[name] = tuple(sorted(items, key=digest_order) if name == "digest" else items)
             elif name == "gossip_advertise_addr":
                 host, _, port = value.rpartition(":")
                 ip = self.ip(host.strip("[]"))

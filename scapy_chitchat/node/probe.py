@@ -30,7 +30,7 @@ from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES
 from scapy_chitchat.node.heartbeat_wait import HeartbeatWait
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
-from scapy_chitchat.node.requests import PROBE_ORDER, USUAL_VERSIONS, ask, empty_syn_ack, syn
+from scapy_chitchat.node.requests import NEWER_VERSIONS, USUAL_VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.growth import delta_size
@@ -142,7 +142,7 @@ def probe_target(
     allow_remote: bool,
 ) -> Answer:
     """Do the work of ``probe``. The command calls this directly, so that it can wait for as long as it has to."""
-    versions = PROBE_ORDER if version is None else (ProtocolVersion(version),)
+    versions = USUAL_VERSIONS if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
     except NoSuchHostError as error:
@@ -158,7 +158,7 @@ def probe_target(
 
 def probe_known_node(address: Address, answers_from: Address, cluster_id: str) -> Answer:
     """Probe the node at ``address``, which is known to answer from ``answers_from``. Raises ProbeError."""
-    return _Probe(address, cluster_id, PROBE_ORDER, TIMEOUT, TRIES, answers_from).run(watch=0)
+    return _Probe(address, cluster_id, USUAL_VERSIONS, TIMEOUT, TRIES, answers_from).run(watch=0)
 
 
 class _TooMuchDataError(Exception):
@@ -288,8 +288,18 @@ class _Probe:
             raise self._explain_silence()
         self._check_other_versions()
         self.ignores_syns = True
-        if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is None:
+        if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is not None:
+            return
+        if self.versions != USUAL_VERSIONS or not self._switch_to_newer_version():
             raise self._explain_silence()
+
+    def _switch_to_newer_version(self) -> bool:
+        """Look for a newer protocol version that the node answers, and only use that one. Return False if none."""
+        for version in NEWER_VERSIONS * min(self.tries, 2):
+            if self._request_once(version, _RequestType.SYN) is not None:
+                self.versions = (version,)
+                return True
+        return False
 
     def _check_other_versions(self) -> None:
         """Raise NoAnswerError with a hint if the node answers a protocol version that the caller has ruled out."""
@@ -381,8 +391,6 @@ class _Probe:
     def _request_with_retries(self, request_type: _RequestType, *, tries: int = 0) -> _Reply | None:
         """Send a request until it is answered, at most ``tries`` times (0: ``self.tries``), alternating versions."""
         ordered = sorted(self.versions, key=lambda version: version != self.version)  # the last one that worked first
-        if self.answers:  # the node may not know any newer version than the one that it has answered
-            ordered = [version for version in ordered if version == self.version or version in USUAL_VERSIONS]
         for version in islice(cycle(ordered), tries or self.tries):
             reply = self._request_once(version, request_type)
             if reply is not None:

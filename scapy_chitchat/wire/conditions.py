@@ -68,8 +68,9 @@ class OnlyIf:
         return bool(value == self.equals)
 
     def __call__(self, pkt: Packet) -> bool:
-        if self.field != VERSION and not is_on_wire(pkt.fieldtype.get(self.field), pkt):
-            return self.holds(ABSENT)  # such as a presence byte that this protocol version doesn't have
+        is_presence_byte = self.field != VERSION and self.field in presence_bytes(type(pkt)).values()
+        if is_presence_byte and not is_on_wire(pkt.fieldtype[self.field], pkt):
+            return self.holds(ABSENT)  # this protocol version doesn't have the optional number at all
         return self.holds(value_around(pkt, self.field))
 
 

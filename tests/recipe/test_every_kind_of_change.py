@@ -211,6 +211,11 @@ def test_fuzz_varies_the_items_that_were_put_into_a_new_list(project):
     assert int(run_in_scapy(project, f"from scapy_chitchat.wire.layers import Label; print(len({distinct}))")) > 1
 
 
+def test_optional_number_without_its_presence_byte_says_what_to_set(project):
+    script = "import pytest; print(pytest.raises(ValueError, bytes, Chitchat(version=2) / ChitchatSyn(header=1)).value)"
+    assert "set has_header=1" in run_in_scapy(project, script)
+
+
 # --- the commands ---
 
 

@@ -457,7 +457,7 @@ def test_probe_offers_and_tries_a_new_version(version_2):
     help_text = version_2.output_of("probe", "--help")
     assert "auto|0|1|2" in help_text
     assert re.search(r"auto\W+tries\W+1,\W+then\W+0\W[^)]+\),\W+then\W+2", help_text)  # the line may wrap anywhere
-    assert version_2.call(inside_copy.probed_versions, {2}) == [1, 0, 2]
+    assert version_2.call(inside_copy.probed_versions, {2}, tries=1) == [1, 1, 2]
 
 
 @pytest.mark.parametrize(
@@ -472,6 +472,11 @@ def test_probe_offers_and_tries_a_new_version(version_2):
 def test_new_version_adds_no_request_to_a_probe_of_an_older_node(version_2, answered_versions, options):
     expected = inside_copy.probed_versions(answered_versions, **options)
     assert version_2.call(inside_copy.probed_versions, answered_versions, **options) == expected
+
+
+def test_new_version_takes_no_try_away_from_an_older_node_that_loses_requests(version_2):
+    today = inside_copy.probed_versions(set())
+    assert version_2.call(inside_copy.probed_versions, set()) == [*today, 2, 2]
 
 
 def test_new_version_adds_no_request_to_the_verification_of_an_older_node(version_2):

@@ -114,6 +114,7 @@ def test_encode_names_the_invalid_field_of_a_digest_entry(field, value, reason):
         pytest.param("cluster_id", "x" * 65_536, "65,536 bytes, at most 65,535", id="string too long"),
         pytest.param("cluster_id", None, "None is not a string", id="no string"),
         pytest.param("digest", 5, "5 is not a list", id="number as list"),
+        pytest.param("digest", UNSET, "UNSET is not a list", id="UNSET as a list that every version has"),
         pytest.param("digest", (5,), "5 does not belong in a digest", id="number as entry"),
         pytest.param("digest", (node_op("n"),), "NodeOpRecord(node_id='n', ", id="operation as entry"),
     ],

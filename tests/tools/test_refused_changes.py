@@ -31,6 +31,9 @@ def counted_list(name, *layers):
 
 class Extra(WirePacket):
     fields_desc = [LELongField("size", 0)]
+
+class Empty(WirePacket):
+    fields_desc = [old(LELongField("size", 0))]
 """
 
 HEARTBEAT = 'LELongField("heartbeat", 0)'
@@ -43,6 +46,8 @@ CLUSTER_ID = 'StringField("cluster_id", "", length_from="cluster_id_len")'
 CLUSTER_ID_LEN = 'FieldLenField("cluster_id_len", None, length_of="cluster_id", fmt="<H")'
 SET_MAX_TAG = 'TagField("tag", DeltaOpTag.SetMaxVersion, DeltaOpTag, refused_as="bad-tag")'
 BLOCK_LEN = 'ConditionalField(FieldLenField("len", None, length_of="data", fmt="<H"), _NOT_LAST)'
+PORT = 'LEShortField("port", UDP_PORTS[0])'
+ACK = "fields_desc = [*DELTA]"
 RETYPED = "a field can't be retyped or moved"
 
 CHANGES = {
@@ -81,6 +86,34 @@ CHANGES = {
         {STATUS: f'{STATUS}, ByteField("has_it", 0), ConditionalField({MODE}, Unless("has_it", 0))'},
         "KeyValueOp.mode: only a plain number can be optional",
     ),
+    "optional string": (
+        {STATUS: f'{STATUS}, ByteField("has_it", 0), ConditionalField({CLUSTER_ID_LEN}, Unless("has_it", 0))'},
+        "KeyValueOp.cluster_id_len: only a plain number can be optional",
+    ),
+    "status with other values": (
+        {STATUS: 'KnownByteField("status", 0, BlockType, refused_as="bad-status")'},
+        f"KeyValueOp.status: {RETYPED}",
+    ),
+    "port retyped": ({PORT: 'LEIntField("port", 0)'}, f"NodeDigest.port: {RETYPED}"),
+    "port removed": ({PORT: f"old({PORT})"}, "NodeDigest.ip_version: follow it directly with the IP address and"),
+    "identity in some versions": (
+        {ACK: "fields_desc = [*map(new, CHITCHAT_ID), *DELTA]"},
+        "ChitchatAck.gossip_advertise_addr: a message must have this in all of its versions",
+    ),
+    "delta in some versions": (
+        {CLUSTER_ID: f"{CLUSTER_ID}, *map(new, DELTA)"},
+        "ChitchatSyn.delta: a message must have this in all of its versions",
+    ),
+    "list of numbers": (
+        {CLUSTER_ID: f'{CLUSTER_ID}, counted_list("ids", Extra)[0], new(FieldListField("ids", [], ByteField("", 0)))'},
+        "ChitchatSyn.ids: declare a list as an ItemsField",
+    ),
+    "list of empty items": (
+        {CLUSTER_ID: f'{CLUSTER_ID}, *counted_list("extras", Empty)'},
+        "ChitchatSyn.extras: its items are empty in protocol version 2",
+    ),
+    "Lua keyword": ({CLUSTER_ID: f'{CLUSTER_ID}, new(ByteField("until", 0))'}, "ChitchatSyn.until: rename it"),
+    "C keyword": ({STATUS: f'{STATUS}, new(ByteField("union", 0))'}, "KeyValueOp.union: rename it"),
     "before the tag": ({SET_MAX_TAG: f'new(ByteField("flags", 0)), {SET_MAX_TAG}'}, "SetMaxVersionOp.flags: put it"),
     "in a block": ({BLOCK_LEN: f'{BLOCK_LEN}, new(LEIntField("crc", 0))'}, "Block.crc: blocks are read by hand"),
     "list in an item": ({STATUS: f'{STATUS}, *counted_list("extras", Extra)'}, "KeyValueOp.extras: an item can't"),
@@ -155,3 +188,10 @@ def test_name_that_the_dissector_already_has_is_refused_without_a_traceback(pack
         {'    cluster_id: str = ""\n': '    cluster_id: str = ""\n    cluster: int = 0\n'},
     )
     assert refusal(package) == "cluster: two different fields have this name, so rename one of them\n"
+
+
+def test_checks_do_not_depend_on_the_old_generated_code(package):
+    (package / "records/generated.py").write_text("raise AttributeError('a record has been renamed')\n")
+    replacements, expected = CHANGES["unknown finding code"]
+    edit(package / "wire/layers.py", replacements)
+    assert expected in refusal(package)

@@ -7,9 +7,10 @@ Each error is one sentence that names the field and says what to do. values.py r
 from __future__ import annotations
 
 from enum import EnumMeta
+from pathlib import Path
 from typing import Any, get_args
 
-from scapy.fields import LELongField
+from scapy.fields import LELongField, LEShortField
 
 from scapy_chitchat.records.classes import DeltaItem
 from scapy_chitchat.wire import headers, layers, protocol
@@ -17,9 +18,10 @@ from scapy_chitchat.wire.conditions import inner, presence_bytes, removed_number
 from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField, TagField
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
 from scapy_chitchat.wire.packet import WirePacket
-from tools.codec.values import DELTA, LISTS, UnsupportedError, layouts
+from scapy_chitchat.wireshark.lua.source import KEYWORDS as LUA_KEYWORDS
+from tools.codec.values import DELTA, LISTS, UnsupportedError, layouts, values_of
 
-_ID = {"node_id": StringField, "generation_id": LELongField, "ip": AddressField}
+_ID = {"node_id": StringField, "generation_id": LELongField, "ip": AddressField, "port": LEShortField}
 RELEASED: dict[Any, dict[str, type]] = {
     layers.ChitchatSyn: {"digest": ItemsField, "cluster_id": StringField},
     layers.ChitchatSynAck: {"digest": ItemsField, "delta_blocks": BlocksField},
@@ -33,9 +35,12 @@ RELEASED: dict[Any, dict[str, type]] = {
 
 REMOVABLE = {"NodeDigest.last_gc_version", "NodeOp.last_gc_version", "NodeOp.from_version_excluded"}
 REMOVABLE |= {"SetMaxVersionOp.max_version"}
-"""Those that can read as 0. Without any of the others, we couldn't track nodes or tell whether a message is valid."""
+"""The fields that a new version may remove. We need the others to track nodes and to validate messages."""
 
-_C_KEYWORDS = {"auto", "case", "char", "const", "default", "float", "int", "long", "short", "signed", "static", "unix"}
+_C_KEYWORDS = {"auto", "bool", "case", "char", "const", "default", "do", "double", "enum", "extern", "false", "float"}
+_C_KEYWORDS |= {"goto", "inline", "int", "long", "register", "restrict", "short", "signed", "sizeof", "static"}
+_C_KEYWORDS |= {"struct", "switch", "true", "typedef", "union", "unsigned", "void", "volatile"}
+_C_KEYWORDS |= {"errno", "linux", "unix"}  # these are macros
 _JSON_KEYS = {"frame", "source", "destination", "length", "wire_length", "tunnel", "error", "findings"}
 _READERS = {"blocks", "message", "record"}  # a list's reader is called read_NAME
 
@@ -51,6 +56,8 @@ def check_layers() -> None:
                 _check_list(layer, field)
     for layer, released in RELEASED.items():
         _check_released_fields(layer, released)
+    for message in layers.MESSAGES.values():
+        _check_message_in_each_version(message)
 
 
 def _check_framing() -> None:
@@ -82,13 +89,13 @@ def _check_first_versions() -> None:
 
 def _check_field(layer: Any, field: Any) -> None:
     place = f"{layer.__name__}.{field.name}"
-    taken = _C_KEYWORDS if layer in layers.ITEMS else _C_KEYWORDS | _JSON_KEYS | _READERS
+    taken = _C_KEYWORDS if layer in layers.ITEMS else _C_KEYWORDS | LUA_KEYWORDS | _JSON_KEYS | _READERS
     if field.name in taken or hasattr(WirePacket, field.name):
-        raise UnsupportedError(f"{place}: rename it, because Scapy, C or our own code already uses that name")
-    if type(field) is KnownByteField and field.refused_as != "bad-status":
-        from scapy_chitchat.records.checks import CODES  # this loads the old generated code, so we avoid it if we can
-
-        if field.refused_as not in CODES:
+        raise UnsupportedError(f"{place}: rename it, because Scapy, Lua, C or our own code already uses that name")
+    if type(field) is KnownByteField:
+        # Importing that module would load the old generated code, which may not work with the new layers.
+        source = (Path(layers.__file__).parents[1] / "records" / "checks.py").read_text("utf-8")
+        if f'"{field.refused_as}": Code(' not in source:
             raise UnsupportedError(f"{place}: add its finding code, {field.refused_as}, to CODES in records/checks.py")
 
 
@@ -107,11 +114,12 @@ def _check_list(layer: Any, items: Any) -> None:
 
 
 def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
-    declared = {field.name: type(inner(field)) for field in layer.fields_desc if field.name in released}
+    declared: dict[str, Any] = {field.name: inner(field) for field in layer.fields_desc if field.name in released}
     for name in released.keys() - declared.keys():
         raise UnsupportedError(f"{layer.__name__}.{name}: V0 and V1 still have it, so keep it, with a Before condition")
-    for (name, field_class), expected in zip(declared.items(), released.items(), strict=True):
-        if (name, field_class) != expected or name in presence_bytes(layer):
+    for (name, field), expected in zip(declared.items(), released.items(), strict=True):
+        has_other_values = type(field) is KnownByteField and field.enum is not protocol.DeletionStatus
+        if (name, type(field)) != expected or name in presence_bytes(layer) or has_other_values:
             raise UnsupportedError(
                 f"{layer.__name__}.{name}: a field can't be retyped or moved, so keep it as it is with a Before "
                 "condition, and give the new version a field with another name"
@@ -123,4 +131,22 @@ def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
                 raise UnsupportedError(
                     f"{place} is missing in protocol version {protocols[0]}, but the checks and the diagnosis need "
                     "it: keep it, or update the code that reads it and then RELEASED in tools/codec/checks.py"
+                )
+
+
+def _check_message_in_each_version(message: Any) -> None:
+    """The handwritten code goes by a message's type to know whether it has a digest, a delta or a node's identity."""
+    names = [{value.name for value in values} for _, values in layouts(message)]
+    for name in ("digest", "delta", "gossip_advertise_addr"):
+        if len({name in layout for layout in names}) > 1:
+            raise UnsupportedError(
+                f"{message.__name__}.{name}: a message must have this in all of its versions or in none, so remove "
+                "the condition, or declare a new message type"
+            )
+    for version in map(int, protocol.ProtocolVersion):
+        for value in values_of(message, version):
+            if value.kind == "counted" and not values_of(value.fields[-1].layers[0], version):
+                raise UnsupportedError(
+                    f"{message.__name__}.{value.name}: its items are empty in protocol version {version}, so give "
+                    "them a field, or give the list a condition"
                 )

@@ -24,7 +24,7 @@ from scapy_chitchat.node.heartbeat_wait import MAX_SECONDS, HeartbeatWait
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError, probe_target
 from scapy_chitchat.node.probe_answers import ToldMember
-from scapy_chitchat.node.requests import PROBE_ORDER, USUAL_VERSIONS
+from scapy_chitchat.node.requests import NEWER_VERSIONS
 from scapy_chitchat.util.text import harmless_json, matches, name_in_table, printable
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
@@ -38,7 +38,7 @@ MAX_NAMES = 5
 PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
 """The values of ``--protocol``."""
 
-_TRIED_LAST = "".join(f", then {version:d}" for version in PROBE_ORDER if version not in USUAL_VERSIONS)
+_TRIED_LAST = "".join(f", then {version:d}" for version in NEWER_VERSIONS)
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ types.h declares the structs (field_t, kind_t, list_t and summary_t), and layers
 becomes one field_t. For example, a digest entry's heartbeat becomes::
 
     { .kind = NUMBER, .field = &field_node_digest_heartbeat, .name = "heartbeat", .size = 8,
-      .value = offsetof(node_digest_t, heartbeat) }
+      .value = offsetof(struct node_digest_values, heartbeat) }
 
 To see the whole output, run ``scapy-chitchat wireshark build --source FILE``.
 """
@@ -62,9 +62,9 @@ def placeholders(tables: Tables) -> dict[str, str]:
         "KIND_IDS": ", ".join(_kind_id(item) for item in tables.items),
         "LIST_IDS": ", ".join(_constant("LIST", name) for name in lists),
         # Where values are stored: a struct for each kind of item, a union of those, and one struct for the message.
-        "ITEMS": "\n".join(f"{_values_typedef([item])} {item.key}_t;" for item in tables.items),
-        "ITEM": " ".join(f"{item.key}_t {item.key};" for item in tables.items),
-        "VALUES": _values_typedef(tables.messages),
+        "ITEMS": "\n".join(f"{_item_struct(item)} {_values_members([item])};" for item in tables.items),
+        "ITEM": " ".join(f"{_item_struct(item)} {item.key};" for item in tables.items),
+        "VALUES": _values_members(tables.messages),
         # The tables that layers.c walks.
         "LAYERS": "\n".join(_field_array(layer) for layer in (*tables.items, *tables.bodies.values())),
         "HEADER": _field_array(tables.header),
@@ -132,15 +132,20 @@ def _display(shown: ShownField) -> str:
     return f"{field_type}, {base}, {names}"
 
 
-def _values_typedef(layers: Iterable[specs.LayerSpec]) -> str:
-    """Return the typedef, without its name, of a struct that receives the values read from ``layers``."""
+def _item_struct(item: specs.LayerSpec) -> str:
+    """Return the type for an item's values. It isn't a typedef, because a name such as key_t could be taken."""
+    return f"struct {item.key}_values"
+
+
+def _values_members(layers: Iterable[specs.LayerSpec]) -> str:
+    """Return the members, in braces, of a struct that receives the values read from ``layers``."""
     c_types = {}
     for layer in layers:
         for field in layer.fields.values():
             if isinstance(field, specs.ValueField):
                 c_types[field.name] = "uint64_t" if isinstance(field, specs.Number) else "text_t"
     members = " ".join(f"{c_type} {name};" for name, c_type in c_types.items())
-    return f"typedef struct {{ {members} }}"
+    return f"{{ {members} }}"
 
 
 def _array_name(layer: specs.LayerSpec) -> str:
@@ -155,7 +160,7 @@ def _field_array(layer: specs.LayerSpec) -> str:
 
 def _field_initializer(layer: specs.LayerSpec, field: specs.FieldSpec) -> str:
     """Return the field_t for one of a layer's fields."""
-    struct = f"{layer.key}_t" if isinstance(layer, specs.ItemSpec) else "values_t"
+    struct = _item_struct(layer) if isinstance(layer, specs.ItemSpec) else "values_t"
     kind = _FIELD_KINDS[type(field)]
     members: _Members = {"kind": kind, "field": f"&field_{field.key}", "name": _literal(field.name)}
     if isinstance(field, specs.ValueField):
@@ -199,8 +204,8 @@ def _list_members(field: specs.ListField, struct: str) -> _Members:
     members["is_counted"] = _literal(not runs_to_the_end)
     if isinstance(field, specs.Stream):
         members["holds"] = _constant("LIST", field.list_name)
-        members["type"] = f"offsetof({field.items[0].key}_t, {field.type_name})"
-        members["data"] = f"offsetof({field.items[0].key}_t, {field.data.name})"
+        members["type"] = f"offsetof({_item_struct(field.items[0])}, {field.type_name})"
+        members["data"] = f"offsetof({_item_struct(field.items[0])}, {field.data.name})"
         members["last"] = field.last_type
         members["compressed"] = field.zstd_type
     elif isinstance(field, specs.ItemList) and field.size_from:

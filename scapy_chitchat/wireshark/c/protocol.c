@@ -82,4 +82,9 @@ typedef enum { @LIST_IDS@, LIST_COUNT } list_id_t;
 /* The structs that receive field values: one per kind of list item, and values_t for the header and body. */
 @ITEMS@
 typedef union { @ITEM@ } item_t;
-@VALUES@ values_t;
+typedef struct @VALUES@ values_t;
+
+typedef struct node_digest_values node_digest_t;
+typedef struct node_op_values node_op_t;
+typedef struct key_value_op_values key_value_op_t;
+typedef struct set_max_version_op_values set_max_version_op_t;
