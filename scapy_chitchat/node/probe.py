@@ -290,14 +290,15 @@ class _Probe:
         self.ignores_syns = True
         if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is not None:
             return
-        if self.versions != USUAL_VERSIONS or not self._switch_to_newer_version():
+        if self.versions != USUAL_VERSIONS or not self._ask_in_newer_versions():
             raise self._explain_silence()
 
-    def _switch_to_newer_version(self) -> bool:
-        """Look for a newer protocol version that the node answers, and only use that one. Return False if none."""
-        for version in NEWER_VERSIONS * min(self.tries, 2):
+    def _ask_in_newer_versions(self) -> bool:
+        """Send as many Syns in each newer protocol version as in V1. Return False if none of them is answered."""
+        for version in NEWER_VERSIONS * ((self.tries + 1) // 2):
             if self._request_once(version, _RequestType.SYN) is not None:
-                self.versions = (version,)
+                if self.version in NEWER_VERSIONS:  # otherwise, it was a late answer from an older node
+                    self.versions = (self.version,)
                 return True
         return False
 

@@ -27,7 +27,7 @@ USUAL_VERSIONS = (ProtocolVersion.V1, ProtocolVersion.V0)
 """Every release up to 0.13 answers one of these. Any time that is spent on a newer version is lost on those nodes."""
 
 NEWER_VERSIONS = VERSIONS[len(USUAL_VERSIONS) :]
-"""A probe only tries these once the node has ignored everything in the usual versions."""
+"""The versions after V1. A probe tries them only after the node has ignored everything in the usual versions."""
 
 POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""

@@ -191,6 +191,20 @@ def probed_versions(answered_versions, **options):
     return requests
 
 
+def versions_asked_after_a_late_answer():
+    """Probe a V1 node whose first answer only arrives during a Syn in V2. Return the versions of later requests."""
+    requests = []
+
+    def ask(line, request, _timeout, merge_datagram):
+        requests.append(decode(request).version)
+        answer = records.SynAck(1, digest=(records.NodeDigest("a", 1, "127.0.0.1:9", 1, 0, 0),))
+        return merge_datagram(encode(answer), line.address) if 2 in requests else None
+
+    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.probe.ask", ask):
+        probe(node.endpoint, "c", watch=0.001)
+    return set(requests[requests.index(2) + 1 :])
+
+
 def versions_asked_before_verifying():
     """Return the versions in which ``replay --verify`` looks for a V0 node whose SynAck is too large to send."""
     requests = []

@@ -479,5 +479,33 @@ def test_new_version_takes_no_try_away_from_an_older_node_that_loses_requests(ve
     assert version_2.call(inside_copy.probed_versions, set()) == [*today, 2, 2]
 
 
+def test_new_version_gets_as_many_syns_as_each_of_the_others(version_2):
+    assert version_2.call(inside_copy.probed_versions, set(), tries=10).count(2) == 5
+
+
+def test_late_answer_from_an_older_node_does_not_switch_a_probe_to_the_new_version(version_2):
+    assert version_2.call(inside_copy.versions_asked_after_a_late_answer) == {1}
+
+
 def test_new_version_adds_no_request_to_the_verification_of_an_older_node(version_2):
     assert version_2.call(inside_copy.versions_asked_before_verifying) == [0, 1, 0]
+
+
+IDENTITY_SINCE_V1 = """
+--- scapy_chitchat/wire/layers.py
+@@
++from scapy_chitchat.wire.conditions import Since
+ from scapy.packet import Packet, bind_layers
+@@
+-    fields_desc = [*CHITCHAT_ID]
++    fields_desc = [ConditionalField(field, Since("version", 1)) for field in CHITCHAT_ID]
+"""
+
+
+def test_identity_in_a_new_message_may_have_the_condition_of_its_first_version(tmp_path):
+    with PatchedProject(tmp_path, recipe_text("message-type")) as project:
+        for step in tutorial_steps():
+            if not isinstance(step, Command):
+                apply_recipe(project.folder, step.recipe)
+        apply_recipe(project.folder, IDENTITY_SINCE_V1)
+        assert "records/generated.py written" in project.python("-m", "tools.regenerate", "codec")

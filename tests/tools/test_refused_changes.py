@@ -32,6 +32,9 @@ def counted_list(name, *layers):
 class Extra(WirePacket):
     fields_desc = [LELongField("size", 0)]
 
+class Register(WirePacket):
+    fields_desc = [LELongField("size", 0)]
+
 class Empty(WirePacket):
     fields_desc = [old(LELongField("size", 0))]
 """
@@ -113,6 +116,14 @@ CHANGES = {
         "ChitchatSyn.extras: its items are empty in protocol version 2",
     ),
     "Lua keyword": ({CLUSTER_ID: f'{CLUSTER_ID}, new(ByteField("until", 0))'}, "ChitchatSyn.until: rename it"),
+    "layer named like a C keyword": (
+        {CLUSTER_ID: f'{CLUSTER_ID}, *counted_list("extras", Register)'},
+        "Register: rename this layer",
+    ),
+    "string named like a list": (
+        {ACK: f"fields_desc = [*DELTA, new({CLUSTER_ID_LEN}), new({CLUSTER_ID})]".replace("cluster_id", "digest")},
+        "ChitchatAck.digest: rename it",
+    ),
     "C keyword": ({STATUS: f'{STATUS}, new(ByteField("union", 0))'}, "KeyValueOp.union: rename it"),
     "before the tag": ({SET_MAX_TAG: f'new(ByteField("flags", 0)), {SET_MAX_TAG}'}, "SetMaxVersionOp.flags: put it"),
     "in a block": ({BLOCK_LEN: f'{BLOCK_LEN}, new(LEIntField("crc", 0))'}, "Block.crc: blocks are read by hand"),

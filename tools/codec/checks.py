@@ -50,14 +50,16 @@ def check_layers() -> None:
     _check_framing()
     _check_first_versions()
     for layer in (*layers.MESSAGES.values(), *layers.ITEMS):
+        if layer.__name__.lower() in _C_KEYWORDS | LUA_KEYWORDS:
+            raise UnsupportedError(f"{layer.__name__}: rename this layer, because its name is a keyword in Lua or C")
         for field in map(inner, layer.fields_desc):
             _check_field(layer, field)
             if isinstance(field, ItemsField):
                 _check_list(layer, field)
     for layer, released in RELEASED.items():
         _check_released_fields(layer, released)
-    for message in layers.MESSAGES.values():
-        _check_message_in_each_version(message)
+    for message_type, message in layers.MESSAGES.items():
+        _check_message_in_each_version(message, protocol.first_version(message_type))
 
 
 def _check_framing() -> None:
@@ -90,6 +92,8 @@ def _check_first_versions() -> None:
 def _check_field(layer: Any, field: Any) -> None:
     place = f"{layer.__name__}.{field.name}"
     taken = _C_KEYWORDS if layer in layers.ITEMS else _C_KEYWORDS | LUA_KEYWORDS | _JSON_KEYS | _READERS
+    if not isinstance(field, ItemsField) and layer not in layers.ITEMS:
+        taken = taken | LISTS.keys()
     if field.name in taken or hasattr(WirePacket, field.name):
         raise UnsupportedError(f"{place}: rename it, because Scapy, Lua, C or our own code already uses that name")
     if type(field) is KnownByteField:
@@ -134,16 +138,17 @@ def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
                 )
 
 
-def _check_message_in_each_version(message: Any) -> None:
-    """The handwritten code goes by a message's type to know whether it has a digest, a delta or a node's identity."""
-    names = [{value.name for value in values} for _, values in layouts(message)]
+def _check_message_in_each_version(message: Any, first_version: int) -> None:
+    """The handwritten code uses a message's type to tell whether it has a digest, a delta or a node's identity."""
+    versions = [int(version) for version in protocol.ProtocolVersion if version >= first_version]
+    names = [{value.name for value in values_of(message, version)} for version in versions]
     for name in ("digest", "delta", "gossip_advertise_addr"):
         if len({name in layout for layout in names}) > 1:
             raise UnsupportedError(
                 f"{message.__name__}.{name}: a message must have this in all of its versions or in none, so remove "
                 "the condition, or declare a new message type"
             )
-    for version in map(int, protocol.ProtocolVersion):
+    for version in versions:
         for value in values_of(message, version):
             if value.kind == "counted" and not values_of(value.fields[-1].layers[0], version):
                 raise UnsupportedError(

@@ -45,7 +45,7 @@ _UNREAD_BYTES_FIELDS = {
     "reason": "A sentence saying where dissection stopped, and why.",
     "load": "The bytes that weren't dissected.",
 }
-"""Kept apart from the others, because a new field of a message could have one of these names."""
+"""Descriptions for the fields of UnreadBytes. They are separate because a new field could have one of these names."""
 
 _COMPUTED = "Filled in for you."
 """Marks computed fields such as lengths. The entries leave these out, because the introduction explains them."""
