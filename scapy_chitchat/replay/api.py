@@ -108,7 +108,8 @@ def replay_captures(
         passes=loop,
         skip_refused=skip_refused,
         allow_remote=allow_remote,
-        on_remote_value=lambda op: warn(remote_value_warning(op)),
+        # Unlike the command, we don't warn after mapping addresses, because callers may turn warnings into errors.
+        on_remote_value=(lambda op: warn(remote_value_warning(op))) if rewriting.loopback else None,
     )
     plan.captures.check_each()
     if plan.reads_pipe_again and not plan.captures.has_only_repeatable_pipes:

@@ -150,6 +150,33 @@ def test_to_loopback_warns_about_remote_values_only_once(production_capture, tmp
     assert result.stderr.count("grpc_advertise_addr=10.42.") == 1
 
 
+MAPPING = ("--map-addr", "192.0.2.1=127.0.0.2")
+
+
+@pytest.mark.parametrize(
+    ("value", "options", "warns"),
+    [
+        pytest.param(f"{REMOTE_IP}:7281", MAPPING, True, id="remote value"),
+        pytest.param("127.0.0.1:7281", MAPPING, False, id="local value"),
+        pytest.param(f"{REMOTE_IP}:7281", (*MAPPING, "--allow-remote"), False, id="guard off"),
+        pytest.param(f"{REMOTE_IP}:7281", (), False, id="no mapping"),
+    ],
+)
+def test_map_addr_warns_about_remote_values_while_the_guard_is_on(run_replay, value, options, warns):
+    result, _ = run_replay([ack_with(KeyValueOp("grpc_addr", value, 1, "Set"))], "--cluster-id", "c", *options)
+    assert "1 Ack" in result.stdout
+    assert (f"grpc_addr={value}" in result.stderr) == warns
+
+
+def test_replay_captures_does_not_warn_about_remote_values_after_mapping_addresses(tmp_path):
+    capture = write_messages(tmp_path, [ack_with(KeyValueOp("grpc_addr", f"{REMOTE_IP}:7281", 1, "Set"))])
+    rewriting = Rewriting(addresses={"192.0.2.1": "127.0.0.2"})
+    with mock_node("c") as (address, _), warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        result = replay_captures(capture, address, cluster_id="c", rewriting=rewriting, verify=False)
+    assert result.tally.sent == {"Ack": 1}
+
+
 def test_to_loopback_does_not_warn_about_values_without_addresses(short_capture, tmp_path):
     result = run("replay", "-w", tmp_path / "out.pcapng", "--to-loopback", short_capture)
     assert "30 messages" in result.stdout
