@@ -69,3 +69,22 @@ def test_retire_does_not_overwrite_a_file_when_it_sets_the_plugin_aside():
     write("chitchat.aside", "mine")
     assert install.retire(Path("chitchat.so"))
     assert folder_contents() == {Path("chitchat.aside"): b"mine"}
+
+
+@both_commands
+def test_hidden_copy_is_kept_but_a_copy_in_a_hidden_folder_is_removed(command):
+    hidden_file, in_hidden_folder = Path("plugins/.chitchat.lua"), Path("plugins/.old/gossip.lua")
+    for path in (hidden_file, in_hidden_folder):
+        write(path, dissector.lua())
+    output_of("wireshark", command)
+    assert (hidden_file.exists(), in_hidden_folder.exists()) == (True, False)
+
+
+def test_hidden_copy_behind_a_link_is_not_reported():
+    write("shared/.chitchat.lua", dissector.lua())
+    Path("plugins").mkdir()
+    try:
+        Path("plugins/shared").symlink_to(Path("shared").resolve())
+    except OSError:
+        pytest.skip("this user can't create symbolic links")
+    assert ".chitchat.lua" not in output_of("wireshark", "install")

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from scapy_chitchat import __version__
 from scapy_chitchat.wireshark import dissector, install
 from scapy_chitchat.wireshark.install import FILE_NAME
 from tests.support.captures import FIVE_NODES_PCAP
@@ -85,6 +86,27 @@ def test_is_loaded_is_false_if_the_script_fails_halfway(user_home):
     assert broken != dissector.lua()
     install.write(user_home / PERSONAL_PLUGINS / FILE_NAME, broken)
     assert install.is_loaded() is False
+
+
+@every_tshark
+def test_install_does_not_report_success_while_init_lua_runs_an_old_copy(user_home):
+    old_copy = user_home / "old.lua"
+    install.write(old_copy, dissector.lua().replace(f'VERSION = "{__version__}"', 'VERSION = "1.2.0"'))
+    install.write(user_home / ".config/wireshark/init.lua", f"dofile('{old_copy}')")
+    output = output_of("wireshark", "install")
+    assert "tshark loaded the dissector" not in output
+    assert "version 1.2.0" in output
+    assert "init.lua" in output
+
+
+@every_tshark
+@pytest.mark.parametrize("place", [f"{PERSONAL_PLUGINS}/a", ".config/wireshark/plugins/mine"])
+def test_install_names_a_script_of_the_same_name_only_if_it_hides_the_dissector(user_home, place):
+    script = user_home / place / FILE_NAME
+    install.write(script, 'local notes = Proto("notes", "Notes")')
+    output = output_of("wireshark", "install")
+    is_hidden = not install.is_loaded()  # that depends on the order in which tshark finds the files
+    assert (str(script) in output, "tshark loaded the dissector" not in output) == (is_hidden, is_hidden)
 
 
 BROKEN_PLUGIN = """
