@@ -4,11 +4,14 @@
 The nodes a, b and c advertise the addresses A, B and C. An empty name means that the dissector doesn't know.
 """
 
+import struct
+
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, Cluster, NodeDigest, read_messages
 from scapy_chitchat.records.classes import BadCluster, SynAck
 from tests.support import PCAPS
+from tests.support.capture_files import timed_pcap_bytes
 from tests.support.dissecting import (
     NODE_IPS,
     ScriptedCapture,
@@ -204,3 +207,39 @@ def test_names_are_forgotten_when_another_capture_is_opened(sharkd, tmp_path):
     assert sharkd.column(with_digest, "chitchat.src_node") == ["a"]
     assert sharkd.column(without_digest, "chitchat.src_node") == [""]
     assert sharkd.column(with_digest, "chitchat.src_node") == ["a"]
+
+
+# --- frames without addresses ---
+
+EXPORTED_PDU = 252
+ONE_MACHINE = PCAPS / "v0-ipv6.pcap"
+
+
+def write_without_addresses(path, *, keep_ports):
+    """Save the messages of ONE_MACHINE as exported PDUs, which is also what ``text2pcap -P chitchat`` writes."""
+    frames = []
+    datagrams = [message.datagram for message in read_messages(ONE_MACHINE)]
+    for datagram in datagrams:
+        seconds = (datagram.nanoseconds - datagrams[0].nanoseconds) / 1e9
+        protocol = struct.pack(">HH8s", 12, 8, b"chitchat")
+        ports = struct.pack(">HHIHHIHHI", 24, 4, 3, 25, 4, datagram.source_port, 26, 4, datagram.destination_port)
+        frames.append((seconds, protocol + (ports if keep_ports else b"") + bytes(4) + datagram.data))
+    path.write_bytes(timed_pcap_bytes(frames, EXPORTED_PDU))
+    return path
+
+
+@every_dissector
+@pytest.mark.parametrize("options", [(), ("-2",)], ids=["one pass", "two passes"])
+def test_frames_without_addresses_or_ports_get_a_cluster_but_no_names(tshark, options, tmp_path):
+    capture = write_without_addresses(tmp_path / "bare.pcap", keep_ports=False)
+    rows = field_values(tshark, capture, *NAMES, "chitchat.cluster", options=options)
+    assert {row[:2] for row in rows} == {("", "")}
+    assert rows[-1][2] == field_values(tshark, ONE_MACHINE, "chitchat.cluster")[-1][0] != ""
+
+
+@every_dissector
+def test_frames_with_only_their_ports_keep_their_names(tshark, tmp_path):
+    capture = write_without_addresses(tmp_path / "ports.pcap", keep_ports=True)
+    names = field_values(tshark, capture, *NAMES, options=["-2"])
+    assert names == field_values(tshark, ONE_MACHINE, *NAMES, options=["-2"])
+    assert all(names[-1])
