@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Copies header fields from captured packets into the ones that ``replay -i --keep-headers`` builds.
+"""Copies header fields from captured packets into the ones that ``replay --keep-headers`` builds.
 
 We don't simply send the captured frames, because a message may have been rewritten, its checksum may have been left for
 the network card to fill in, and it may be too large for this interface.

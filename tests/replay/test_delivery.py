@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Counts what ``replay -i`` delivers to a socket on another host, and compares that with tcpreplay.
+"""Counts what ``replay -i`` delivers to a socket on another host, and what tcpreplay does with ``replay -w``'s files.
 
 Each host is a network namespace. The receiver is on the sender's link, behind a bridge, or behind a router.
 """
@@ -8,12 +8,13 @@ import socket
 import subprocess
 from collections import Counter
 from contextlib import ExitStack, suppress
+from itertools import product
 from typing import NamedTuple
 
 import pytest
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment, fragment6
-from scapy.layers.l2 import CookedLinux, Dot1AD, Dot1Q, Ether
+from scapy.layers.l2 import CookedLinux, Dot1AD, Dot1Q, Ether, Loopback
 from scapy.layers.vxlan import VXLAN
 from scapy.utils import wrpcap
 
@@ -130,7 +131,7 @@ def frames_of(row, payload, source, destination):
         else:
             header = IP(src=source, dst=destination, ttl=row.ttl, id=ident, flags=0 if row.fragment_size else "DF")
             packets = fragment(header / udp, row.fragment_size) if row.fragment_size else [header / udp]
-        yield from (row.link / packet for packet in packets)
+        yield from (packet if row.link is None else row.link / packet for packet in packets)
 
 
 def listen(host, port):
@@ -182,6 +183,37 @@ def test_replay_delivers_wherever_tcpreplay_does_and_reports_broadcasts(tmp_path
         assert ("add --keep-headers" in warnings[name, "default"]) == is_broadcast, name
     assert warnings["ordinary", "keep"] == ""
     assert "5 messages by Ethernet broadcast" in warnings["any", "keep"]
+
+
+LINKS = {
+    "Ethernet": ETHERNET,
+    "VLAN": ETHERNET / Dot1Q(vlan=0, prio=5),
+    "two tags": ETHERNET / Dot1AD(vlan=0) / Dot1Q(vlan=0),
+    "cooked": CookedLinux(),
+    "Linux loopback": Ether(src=NO_MAC, dst=NO_MAC),
+    "BSD loopback": Loopback(),
+    "raw": None,
+    "VXLAN": TUNNEL / FOREIGN,
+}
+
+
+@pytest.mark.parametrize("version", [4, 6], ids=["IPv4", "IPv6"])
+def test_tcpreplay_delivers_a_file_that_was_rewritten_with_kept_headers(tmp_path, version):
+    capture, rewritten = str(tmp_path / "in.pcap"), str(tmp_path / "out.pcapng")
+    with namespace("sender") as sender, namespace("receiver") as receiver, listen(receiver, PORT) as node:
+        build_path("link", sender, None, receiver)
+        node.settimeout(TIMEOUT)
+        for (name, link), size, fragment_size in product(LINKS.items(), (30, 9000), (0, 1280)):
+            row = Row(link, NEARBY, NEARBY, fragment_size=fragment_size)
+            frames = frames_of(row, syn_bytes("old".ljust(size)), address(version, 0, 1), address(version, 0, 2))
+            wrpcap(capture, list(frames))
+            cluster_id = f"{name} {fragment_size}".ljust(size)
+
+            assert run("replay", "-w", rewritten, "--keep-headers", "--cluster-id", cluster_id, capture).returncode == 0
+            with enter_namespace(sender):
+                send("tcpreplay", rewritten)
+
+            assert [node.recv(65535) for _ in range(MESSAGES)] == [syn_bytes(cluster_id)] * MESSAGES, name
 
 
 def send(mode, capture):
