@@ -50,7 +50,7 @@ class ReplayGuards:
         self._keep_to = keep_to  # "" turns the address guard on, without making an exception for any receiver
         self._allows = allows
         self._limit = limit
-        # Someone who moves the members' addresses expects nothing to get out, but the values keep theirs.
+        # Someone who maps the members' addresses expects nothing to leak, but addresses inside values aren't changed.
         maps_under_guard = keep_to is not None and rewriter.rewriting.addresses
         self._on_remote_value = on_remote_value if rewriter.rewriting.loopback or maps_under_guard else None
         self.passed: set[ChitchatId] = set()

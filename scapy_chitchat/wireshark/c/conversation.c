@@ -58,8 +58,7 @@ static void learn_from_digest(
 static void learn_from_message(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
-    /* Without addresses or different ports, as after `text2pcap -P`, all the nodes are one speaker, which can't have a
-     * name. */
+    /* With no addresses and the same port at both ends, as after `text2pcap -P`, we can't tell the nodes apart. */
     const bool can_be_named = sighting->from != sighting->to || message->pinfo->src.type != AT_NONE;
     if (can_be_named) {
         note_mention(sighting->from, message);
