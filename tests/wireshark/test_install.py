@@ -207,6 +207,14 @@ def test_install_only_suspects_apparmor_if_tshark_cannot_open_the_dissector(erro
     assert ("AppArmor" in output) == is_confined
 
 
+@pytest.mark.parametrize(
+    ("decoded", "is_loaded"), [("", False), ("\t\t\n", False), ("a plugin's greeting\nprobe\t\t\n", True)]
+)
+def test_dissector_counts_as_loaded_only_if_tshark_prints_the_test_message(decoded, is_loaded, monkeypatch):
+    monkeypatch.setattr(install, "_run_tshark", lambda *arguments, **_: "" if "-G" in arguments else decoded)
+    assert install.is_loaded() is is_loaded
+
+
 # --- finding Wireshark's folders without tshark ---
 
 

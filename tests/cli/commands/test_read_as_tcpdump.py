@@ -117,6 +117,12 @@ def test_filter_is_not_applied_in_part_if_its_first_word_is_also_a_folder(path, 
     assert "put -r before the capture" in result.stderr
 
 
+def test_quoted_filter_with_an_unknown_first_word_is_refused_and_nothing_is_saved(path, tmp_path):
+    saved = tmp_path / "out.pcapng"
+    assert run("read", "-w", saved, path, "only port 7280").returncode == 2
+    assert not saved.exists()
+
+
 def test_second_capture_with_an_apostrophe_is_not_taken_for_a_quoted_filter(path):
     assert "put -r before each" in run("read", "-r", path, "bob's.pcap").stderr
 
