@@ -4,7 +4,7 @@
 ``from scapy_chitchat import *`` imports the Scapy layers and the functions for plain records. Any import of the package
 binds the layers, before or after that of Scapy. Names such as ``read_messages`` and ``decode`` do not load Scapy.
 
-Read wire/layers.py first: it defines the protocol. docs/contributing.md has a map of the packages.
+Read wire/layers.py first: it defines the protocol. docs/reference/source-code.md has a map of the packages.
 """
 
 from __future__ import annotations

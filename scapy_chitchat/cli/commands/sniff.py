@@ -129,5 +129,5 @@ Any losses are reported as the capture runs. Send SIGUSR1 to print the counts so
         "sudo scapy-chitchat sniff -i eth0 -w - | wireshark -k -i -",
         "sudo scapy-chitchat sniff -i eth0 --metrics 9117 --probe 127.0.0.1:7280",
     ),
-    everyday=("-i", "-w", "--seconds", "--any-port", "--tunnels", "-v", "--json", "--from", "--port", "-c"),
+    everyday=("-i", "-w", "--seconds", "--any-port", "--tunnels", "-v", "--json", "--key", "--from", "--port", "-c"),
 )
