@@ -290,8 +290,10 @@ class _Probe:
         self.ignores_syns = True
         if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is not None:
             return
-        if self.versions != USUAL_VERSIONS or not self._ask_in_newer_versions():
-            raise self._explain_silence()
+        may_try_others = self.versions == USUAL_VERSIONS  # otherwise, the caller has chosen one
+        if may_try_others and self._ask_in_newer_versions():
+            return
+        raise self._explain_silence()
 
     def _ask_in_newer_versions(self) -> bool:
         """Send as many Syns in each newer protocol version as in V1. Return False if none of them is answered."""

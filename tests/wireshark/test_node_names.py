@@ -215,10 +215,13 @@ EXPORTED_PDU = 252
 ONE_MACHINE = PCAPS / "v0-ipv6.pcap"
 
 
-def write_without_addresses(path, *, keep_ports):
-    """Save the messages of ONE_MACHINE as exported PDUs, which is also what ``text2pcap -P chitchat`` writes."""
+def datagrams_in(capture):
+    return [message.datagram for message in read_messages(capture)]
+
+
+def write_without_addresses(path, datagrams, *, keep_ports):
+    """Save datagrams as exported PDUs, which is also what ``text2pcap -P chitchat`` writes."""
     frames = []
-    datagrams = [message.datagram for message in read_messages(ONE_MACHINE)]
     for datagram in datagrams:
         seconds = (datagram.nanoseconds - datagrams[0].nanoseconds) / 1e9
         protocol = struct.pack(">HH8s", 12, 8, b"chitchat")
@@ -231,15 +234,24 @@ def write_without_addresses(path, *, keep_ports):
 @every_dissector
 @pytest.mark.parametrize("options", [(), ("-2",)], ids=["one pass", "two passes"])
 def test_frames_without_addresses_or_ports_get_a_cluster_but_no_names(tshark, options, tmp_path):
-    capture = write_without_addresses(tmp_path / "bare.pcap", keep_ports=False)
+    capture = write_without_addresses(tmp_path / "bare.pcap", datagrams_in(ONE_MACHINE), keep_ports=False)
     rows = field_values(tshark, capture, *NAMES, "chitchat.cluster", options=options)
     assert {row[:2] for row in rows} == {("", "")}
     assert rows[-1][2] == field_values(tshark, ONE_MACHINE, "chitchat.cluster")[-1][0] != ""
 
 
 @every_dissector
+def test_hidden_name_still_keeps_a_nodes_own_messages_from_being_paired(tshark, tmp_path):
+    from_alice = [datagram for datagram in datagrams_in(PCAPS / "guide.pcapng.gz") if datagram.source == "127.0.0.1"]
+    capture = write_without_addresses(tmp_path / "alice.pcap", from_alice, keep_ports=False)
+    rows = field_values(tshark, capture, "chitchat.response_to", *NAMES, "chitchat.finding.node")
+    assert [row[0] for row in rows[10:12]] == ["", ""]  # if their sender were unknown, they would answer frames 7 and 8
+    assert [row for row in rows if "alice" in row] == []
+
+
+@every_dissector
 def test_frames_with_only_their_ports_keep_their_names(tshark, tmp_path):
-    capture = write_without_addresses(tmp_path / "ports.pcap", keep_ports=True)
+    capture = write_without_addresses(tmp_path / "ports.pcap", datagrams_in(ONE_MACHINE), keep_ports=True)
     names = field_values(tshark, capture, *NAMES, options=["-2"])
     assert names == field_values(tshark, ONE_MACHINE, *NAMES, options=["-2"])
     assert all(names[-1])

@@ -58,19 +58,15 @@ static void learn_from_digest(
 static void learn_from_message(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
-    /* With no addresses and the same port at both ends, as after `text2pcap -P`, we can't tell the nodes apart. */
-    const bool can_be_named = sighting->from != sighting->to || message->pinfo->src.type != AT_NONE;
-    if (can_be_named) {
-        note_mention(sighting->from, message);
-        note_mention(sighting->to, message);
-    }
+    if (sighting->from != sighting->to)
+        sighting->from->has_peer = sighting->to->has_peer = true;
+    note_mention(sighting->from, message);
+    note_mention(sighting->to, message);
     if (message->values.cluster_id.bytes && message->error == NO_FINDING)
         set_cluster(sighting->from, message->values.cluster_id, sighting->frame);
     else if (sighting->type == TYPE_BAD_CLUSTER)
         note_rejection(sighting->from, sighting->to, sighting->frame);
-    const entry_t *own = NULL;
-    if (can_be_named && is_request(sighting))
-        own = identify_sender(message, sighting->from, &digest);
+    const entry_t *own = is_request(sighting) ? identify_sender(message, sighting->from, &digest) : NULL;
     if (digest.count)
         learn_from_digest(message, sighting, &digest, own);
     note_message(sighting, captured_bytes(message));

@@ -80,6 +80,7 @@ struct speaker {
     generation_t *owner; /* NULL if we don't know who is there now */
     history_t *owner_history; /* of generation_t */
     history_t *clusters; /* of text_t: the cluster IDs in its Syns */
+    bool has_peer; /* it has sent to or received from another speaker */
     bool ignores_hearsay; /* rule 2 no longer applies, so only its own digests can give it an owner */
 
     /* The times of the first and last messages that mentioned it before it had an owner. */
@@ -271,6 +272,10 @@ static const void *value_at(const history_t *history, uint32_t frame)
 
 static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
 {
+    /* With no addresses and the same port at both ends, as after `text2pcap -P`, all the nodes are one speaker. Its
+     * owner still helps with pairing, but it isn't both the sender and the receiver. */
+    if (speaker->endpoint.size == 0 && !speaker->has_peer)
+        return NULL;
     const generation_t *generation = value_at(speaker->owner_history, frame);
     return generation ? &generation->identity.node_id : NULL;
 }

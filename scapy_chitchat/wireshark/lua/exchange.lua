@@ -152,7 +152,7 @@ end
 -- Reports that `responder` answered late, after `seconds`, or that its answer is missing.
 local function report_response(message, tree, sighting, code, responder, seconds)
   local generation = History.value_at(responder.owner_history, sighting.frame) or NOTHING
-  local finding = { code = code, item = tree, node = generation.name or responder.address }
+  local finding = { code = code, item = tree, node = Names.name_at(responder, sighting.frame) or responder.address }
   if seconds then
     finding.suffix = duration_text(seconds)
     finding.detail = format("after %s, and the limit is %s", duration_text(seconds), duration_text(Silence.late_after()))
