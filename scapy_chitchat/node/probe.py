@@ -290,7 +290,7 @@ class _Probe:
         self.ignores_syns = True
         if self._request_with_retries(_RequestType.SYN_ACK, tries=min(self.tries, 2)) is not None:
             return
-        may_try_others = self.versions == USUAL_VERSIONS  # otherwise, the caller has chosen one
+        may_try_others = self.versions == USUAL_VERSIONS  # otherwise, the caller has chosen a version
         if may_try_others and self._ask_in_newer_versions():
             return
         raise self._explain_silence()

@@ -272,8 +272,8 @@ static const void *value_at(const history_t *history, uint32_t frame)
 
 static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
 {
-    /* With no addresses and the same port at both ends, as after `text2pcap -P`, all the nodes are one speaker. Its
-     * owner still helps with pairing, but it isn't both the sender and the receiver. */
+    /* With no addresses and the same port at both ends, as after `text2pcap -P`, all the nodes are one speaker. We
+     * still infer its owner, because pairing uses it, but showing the name would label both ends as the same node. */
     if (speaker->endpoint.size == 0 && !speaker->has_peer)
         return NULL;
     const generation_t *generation = value_at(speaker->owner_history, frame);
