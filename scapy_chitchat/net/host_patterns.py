@@ -2,7 +2,8 @@
 """The regular expressions with which hosts.py finds hosts. tests/net/test_hosts.py has many more examples.
 
 The patterns that find hosts anywhere in a string only run if it contains one of the ``SIGNS``. So if you teach them a
-new form of host, make sure that a sign matches it too. The value of a key such as "host" doesn't need a sign.
+new form of host, make sure that a sign matches it too, both there and in ``VALUE_SIGNS``. The value of a key such as
+"host" doesn't need a sign.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ _AFTER_HOST = _SEPARATORS + r"/\])"
 _WORD_START = f"(?<![^{_BEFORE_HOST}])"  # after one of those characters, or at the start of the string
 _WORD_END = f"(?![^{_AFTER_HOST}])"  # before one of those characters, or at the end of the string
 
-_HOST_KEY = r"(?i:host|hostname|addr|address|endpoint)"
-_PORT = r"(?:80|443|[1-9]\d{3,4})"  # if you add a port, add it to SIGNS too
+_HOST_KEYS = "host", "hostname", "addr", "address", "endpoint"
+_HOST_KEY = f"(?i:{'|'.join(_HOST_KEYS)})"
+_PORT = r"(?:80|443|[1-9]\d{3,4})"  # if you add a port, add it to SIGNS and VALUE_SIGNS too
 _URL_USER = r"(?:[^\s/@\"']*@)?"  # the optional user:password@
 
 _IPV4 = (
@@ -56,6 +58,15 @@ SIGNS = (
     re.compile(rb'": ?"'),  # a JSON field
 )
 """Traces that a host leaves in a string. Each starts with a fixed character, which makes searching for it fast."""
+
+_AFTER_HOST_KEY = "|".join(f'(?<={key}":)' for key in _HOST_KEYS)  # a lookbehind must have a fixed length
+VALUE_SIGNS = (
+    re.compile(SIGNS[0].pattern.decode(), re.ASCII),
+    # In JSON, what follows '":' is a number, and not a port or the rest of an IPv6 address.
+    re.compile(r':(?: // | :[0-9a-fA-F] | (?<!":) (?: [0-9a-fA-F:]{8} | 80 | 443 | [1-9][0-9]{3} ) )', re.VERBOSE),
+    re.compile(f'":(?= ?")(?i:{_AFTER_HOST_KEY})'),  # a HOST_FIELD
+)
+"""The ``SIGNS``, narrowed down so that ordinary JSON has none. They match strings, for Unicode's rules on case."""
 
 IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
 """Matches anything in the shape of an IP address, even an invalid one."""

@@ -47,6 +47,11 @@ def may_have_host(data: bytes) -> bool:
     return any(sign.search(data) for sign in patterns.SIGNS)
 
 
+def value_may_have_host(value: str) -> bool:
+    """Return False if ``has_other_host`` can't find anything in a value. This also rules out most JSON."""
+    return any(sign.search(value) for sign in patterns.VALUE_SIGNS)
+
+
 def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str, str]:
     """Return a key and its value with loopback hosts instead of all others.
 
@@ -84,7 +89,7 @@ def _move_in_key(key: str) -> str:
 
 def _move_in_value(key: str, value: str) -> str:
     """Move the hosts in a value, except for one that is just a bare name."""
-    if not may_have_host(value.encode()):
+    if not (may_have_host(value.encode()) and value_may_have_host(value)):
         return value
     return _move_hosts(key, value)
 

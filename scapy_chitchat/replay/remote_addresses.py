@@ -6,7 +6,9 @@ addresses embedded in IPv6 ones, link-local addresses without a zone, and the un
 treat differently from Linux. Even this machine's own network addresses are unsafe, because a program listening there
 may belong to a larger cluster. The only exception is the address of the node that receives the message.
 
-The check fails closed. A message only passes if we have seen every address in it, or know that nodes drop it.
+A message only passes if we have seen every address in it, or know that today's nodes drop it. A newer node may read
+more, so guards.py also searches messages in unknown formats. That search can't see through another compression, another
+encoding of addresses or a new magic number, and nothing checks the bytes after the end of a valid message.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
-from scapy_chitchat.net.hosts import has_other_host, may_have_host
+from scapy_chitchat.net.hosts import has_other_host, may_have_host, value_may_have_host
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeOp
@@ -82,7 +84,12 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
 
 def first_remote_value(operations: Iterable[DeltaItem]) -> KeyValueOp | None:
     """Return the first key-value that may contain another machine's address, or None."""
-    return next((op for op in operations if type(op) is KeyValueOp and has_other_host(op.key, op.value)), None)
+    pairs = [op for op in operations if type(op) is KeyValueOp]
+    keys = " ".join([op.key for op in pairs])
+    values = " ".join([op.value for op in pairs])
+    if not (may_have_host(keys.encode()) or value_may_have_host(values)):  # much faster than checking one by one
+        return None
+    return next((op for op in pairs if has_other_host(op.key, op.value)), None)
 
 
 def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_address: str) -> bool:

@@ -11,6 +11,7 @@ import json
 
 import pytest
 
+from scapy_chitchat.net import hosts
 from scapy_chitchat.net.hosts import has_other_host, may_have_host, to_loopback
 
 HOSTS = [
@@ -153,3 +154,22 @@ def test_value_that_is_not_a_host_is_left_alone(key: str, value: str) -> None:
 def test_to_loopback_with_lookalikes_keeps_the_released_rules(value: str, replaced: str) -> None:
     """These results are wrong, but ``fuzz generate`` must keep writing the same cases for the same seed."""
     assert to_loopback("k", value, lookalikes=True) == ("k", replaced)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        '{"state":"ready","name":"a"}',
+        '{"at":"2026-01-04T17:44:30.123Z","seconds":1767547525}',
+        '{"load":[0.25,8012.5],"mean":443.5,"port":8080}',
+    ],
+)
+def test_json_value_without_a_sign_of_a_host_is_not_searched(monkeypatch, value):
+    monkeypatch.delattr(hosts, "_move_hosts")
+    assert not has_other_host("state", value)
+
+
+@pytest.mark.parametrize("name", ["HOSTNAME", "Addr", "ADDRESS", "ENDPO\u0130NT", "endpo\u0131nt", "ho\u017ft"])
+@pytest.mark.parametrize("space", ["", " "])
+def test_host_field_is_found_in_any_case(name, space):
+    assert has_other_host("config", f'{{"{name}":{space}"db.prod"}}')
