@@ -104,6 +104,18 @@ def test_install_global_warns_about_a_copy_in_the_personal_folder(folders):
     assert f"{folders.personal / FILE_NAME} is also loaded" in output_of("wireshark", "install", "--global")
 
 
+def test_install_does_not_call_a_foreign_script_a_copy(folders):
+    install.write(folders.everyone / FILE_NAME, "-- another protocol")
+    assert str(folders.everyone) not in output_of("wireshark", "install")
+
+
+def test_install_mentions_init_lua_when_it_removes_a_copy(folders):
+    copy = folders.personal / "team" / "gossip.lua"
+    install.write(copy, dissector.lua())
+    (line,) = (line for line in output_of("wireshark", "install").splitlines() if f"{copy} removed" in line)
+    assert "init.lua" in line
+
+
 @needs_unix("file modes")
 @pytest.mark.usefixtures("strict_umask")
 @pytest.mark.parametrize("is_installed", [False, True])

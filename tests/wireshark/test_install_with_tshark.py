@@ -100,6 +100,16 @@ def test_install_does_not_report_success_while_init_lua_runs_an_old_copy(user_ho
 
 
 @every_tshark
+@pytest.mark.parametrize("other_script", ["a.lua", "z.lua"])
+def test_install_mentions_init_lua_if_it_runs_an_old_copy_and_there_are_other_plugins(user_home, other_script):
+    old_copy = user_home / "old.lua"
+    install.write(old_copy, dissector.lua().replace(f'VERSION = "{__version__}"', 'VERSION = "1.2.0"'))
+    install.write(user_home / ".config/wireshark/init.lua", f"dofile('{old_copy}')")
+    install.write(user_home / PERSONAL_PLUGINS / other_script, 'local notes = Proto("notes", "Notes")')
+    assert "init.lua" in output_of("wireshark", "install")
+
+
+@every_tshark
 @pytest.mark.parametrize("place", [f"{PERSONAL_PLUGINS}/a", ".config/wireshark/plugins/mine"])
 def test_install_names_a_script_of_the_same_name_only_if_it_hides_the_dissector(user_home, place):
     script = user_home / place / FILE_NAME
