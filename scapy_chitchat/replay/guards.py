@@ -9,9 +9,11 @@ from itertools import repeat
 from scapy_chitchat.capture import Datagram
 from scapy_chitchat.capture.cluster_ids import with_clusters
 from scapy_chitchat.capture.decode_cache import RECENT
+from scapy_chitchat.capture.generated_cases import is_generated_case
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.records.unknown_formats import UNKNOWN_FORMAT_CODES, has_remote_address
 from scapy_chitchat.replay.remote_addresses import (
     any_remote,
     first_remote_value,
@@ -21,6 +23,7 @@ from scapy_chitchat.replay.remote_addresses import (
 )
 from scapy_chitchat.replay.rewrite import Rewriter
 from scapy_chitchat.replay.selection import Selected, SkipError
+from scapy_chitchat.wire.stream import UnpackError
 
 NAMES_ELSEWHERE = "naming addresses beyond this machine's loopback"
 """Skip reason: the message would make a node gossip with another machine."""
@@ -28,10 +31,13 @@ NAMES_ELSEWHERE = "naming addresses beyond this machine's loopback"
 UNREAD_BLOCK = "with a compressed block that cannot be checked for addresses"
 """Skip reason: we can't decompress the whole message, but a node might be able to."""
 
+UNKNOWN_FORMAT = "in an unknown format, with non-loopback addresses"
+"""Skip reason: we can't decode the message, but a newer node might, and would then gossip with another machine."""
+
 NOT_ITS_CLUSTER = "not known to be of the node's cluster"
 """Skip reason: the SynAck or Ack could give a node the members and keys of another cluster."""
 
-GUARD_REASONS = NAMES_ELSEWHERE, UNREAD_BLOCK, NOT_ITS_CLUSTER
+GUARD_REASONS = NAMES_ELSEWHERE, UNREAD_BLOCK, UNKNOWN_FORMAT, NOT_ITS_CLUSTER
 """All the reasons why a guard may skip a message."""
 
 
@@ -107,4 +113,13 @@ class ReplayGuards:
             return ""
         if unchecked_streams(selected.datagram.data, error):
             return UNREAD_BLOCK
-        return NAMES_ELSEWHERE if has_remote_address_before(error, receiver) else ""
+        if has_remote_address_before(error, receiver):
+            return NAMES_ELSEWHERE
+        datagram = selected.datagram
+        if error.code not in UNKNOWN_FORMAT_CODES or is_generated_case(datagram):  # the fuzzer's are merely damaged
+            return ""
+        ports = {datagram.source_port, datagram.destination_port}  # every digest lists its sender
+        try:
+            return UNKNOWN_FORMAT if has_remote_address(datagram.data, ports, receiver) else ""
+        except UnpackError:
+            return UNREAD_BLOCK

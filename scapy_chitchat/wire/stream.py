@@ -71,12 +71,21 @@ def _unpack_error(code: int) -> UnpackError:
 DISPUTED_ERROR = "Data corruption detected"
 """libzstd's error for the blocks that its releases disagree about."""
 
+TOO_LARGE_ERROR = "Destination buffer is too small"
+"""libzstd's error for a block that expands to more than MAX_BLOCK_OUTPUT bytes."""
+
 _NODES_LIBZSTD = (1, 5, 7)
 
 
 def has_libzstd_of_nodes() -> bool:
     """Return True if our libzstd is the same release as that of nodes, so that they reject whatever we do."""
     return bool(zstd.ZSTD_VERSION == _NODES_LIBZSTD)
+
+
+def frame_size(data: bytes) -> int | None:
+    """Return the size of the zstd frame at the start of ``data``, or None if it is malformed or incomplete."""
+    size: int = lib.ZSTD_findFrameCompressedSize(data, len(data))
+    return size if size <= len(data) else None
 
 
 def _decompress_frame_by_frame(data: bytes) -> bytes:
