@@ -60,13 +60,15 @@ SIGNS = (
 """Traces that a host leaves in a string. Each starts with a fixed character, which makes searching for it fast."""
 
 _AFTER_HOST_KEY = "|".join(f'(?<={key}":)' for key in _HOST_KEYS)  # a lookbehind must have a fixed length
+_FOURTH_FROM_END = "".join(key[-4] for key in _HOST_KEYS)  # testing one letter first rules out most fields quickly
 VALUE_SIGNS = (
     re.compile(SIGNS[0].pattern.decode(), re.ASCII),
     # In JSON, what follows '":' is a number, and not a port or the rest of an IPv6 address.
     re.compile(r':(?: // | :[0-9a-fA-F] | (?<!":) (?: [0-9a-fA-F:]{8} | 80 | 443 | [1-9][0-9]{3} ) )', re.VERBOSE),
-    re.compile(f'":(?= ?")(?i:{_AFTER_HOST_KEY})'),  # a HOST_FIELD
+    re.compile(f'":(?i:(?<=[{_FOURTH_FROM_END}]...":)(?:{_AFTER_HOST_KEY})) ?"'),  # a HOST_FIELD
 )
-"""The ``SIGNS``, narrowed down so that ordinary JSON has none. They match strings, for Unicode's rules on case."""
+"""The ``SIGNS``, narrowed down so that ordinary JSON has none. They search strings rather than bytes, so that
+they ignore the case of letters such as the Turkish i in the same way as HOST_FIELD."""
 
 IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
 """Matches anything in the shape of an IP address, even an invalid one."""

@@ -8,7 +8,7 @@ import re
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT
-from scapy_chitchat.wire.stream import TOO_LARGE_ERROR, UnpackError, decompress_block, frame_size
+from scapy_chitchat.wire.stream import TOO_LARGE_ERROR, UnpackError, decompress_block, frame_size, unpacked_size
 
 UNKNOWN_FORMAT_CODES = "bad-version", "bad-type", "bad-tag"
 """The finding codes for an unknown protocol version, message type or operation."""
@@ -19,10 +19,11 @@ _MAX_SEARCHED = 2 * 1024 * 1024
 _COMPRESSED_HEADER = re.compile(rb"(?:\x01..)?(?=\x28\xb5\x2f\xfd)", re.DOTALL)  # followed by zstd's magic number
 _UNCOMPRESSED_HEADER = re.compile(rb"\x02..", re.DOTALL)
 
-# An IP version and an address. These rule out loopback, because checking every loopback address of a hostile message in
-# Python would take too long.
-_IPV4 = rb"\x04(?!\x7f)(.{4})"
-_IPV6 = rb"\x06(?!\x00{15}\x01|\x00{10}\xff\xff\x7f)(.{16})"
+# An IP version and an address. The first lookahead rules out loopback, since doing that in Python would be too slow for
+# a hostile message. The second keeps the length of a 4-byte or 6-byte string (04 00, 06 00) from passing for a version:
+# only the unspecified, IPv4-mapped and NAT64 addresses start with a zero byte.
+_IPV4 = rb"\x04(?!\x7f)(?=[^\x00]|\x00{4})(.{4})"
+_IPV6 = rb"\x06(?!\x00{15}\x01|\x00{10}\xff\xff\x7f)(?=[^\x00]|\x00{10}|\x00\x64\xff\x9b)(.{16})"
 
 
 def has_remote_address(data: bytes, ports: set[int], receiver: str) -> bool:
@@ -31,7 +32,7 @@ def has_remote_address(data: bytes, ports: set[int], receiver: str) -> bool:
     Without the ports, random bytes would often look like an address. Raises UnpackError if it's too large to search.
     """
     unpacked = _unpack(data)
-    for port in ports - {0}:  # with port 0, the number 4 would look like an address
+    for port in ports - {0}:  # otherwise, a 64-bit number with the value 4 would look like 0.0.0.0:0
         suffix = re.escape(port.to_bytes(2, "little"))
         # Searching for the port and then looking behind it is faster, and finds overlapping addresses too.
         pattern = b"%b(?:(?<=%b..)|(?<=%b..))" % (suffix, _IPV4, _IPV6)
@@ -52,7 +53,7 @@ def _unpack(data: bytes) -> bytes:
         try:
             contents = decompress_block(data[start:end])
         except UnpackError as error:
-            if TOO_LARGE_ERROR in str(error):
+            if TOO_LARGE_ERROR in str(error) and unpacked_size(data[start:end]) >= MAX_BLOCK_OUTPUT:
                 raise
             parts.append(data[pos:end])
             budget -= MAX_BLOCK_OUTPUT  # zstd may have produced that much before it failed

@@ -116,7 +116,8 @@ class ReplayGuards:
         if has_remote_address_before(error, receiver):
             return NAMES_ELSEWHERE
         datagram = selected.datagram
-        if error.code not in UNKNOWN_FORMAT_CODES or is_generated_case(datagram):  # the fuzzer's are merely damaged
+        # The fuzzer's cases are damaged on purpose, and don't come from a newer node.
+        if error.code not in UNKNOWN_FORMAT_CODES or is_generated_case(datagram):
             return ""
         ports = {datagram.source_port, datagram.destination_port}  # every digest lists its sender
         try:

@@ -72,7 +72,7 @@ DISPUTED_ERROR = "Data corruption detected"
 """libzstd's error for the blocks that its releases disagree about."""
 
 TOO_LARGE_ERROR = "Destination buffer is too small"
-"""libzstd's error for a block that expands to more than MAX_BLOCK_OUTPUT bytes."""
+"""libzstd's error for a block that expands beyond MAX_BLOCK_OUTPUT, or beyond the size in its own header."""
 
 _NODES_LIBZSTD = (1, 5, 7)
 

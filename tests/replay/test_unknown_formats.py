@@ -14,15 +14,16 @@ from scapy_chitchat import encode, read_messages, replay_captures
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.addresses import address_on_wire
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay import Messages, names_elsewhere
 from scapy_chitchat.replay.guards import UNKNOWN_FORMAT, UNREAD_BLOCK
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM, BlockType
-from scapy_chitchat.wire.stream import block_bytes, stream_bytes
+from scapy_chitchat.wire.stream import TOO_LARGE_ERROR, UnpackError, block_bytes, decompress_block, stream_bytes
 from tests.support import PCAPS
 from tests.support.call_counts import count_calls
 from tests.support.captures import STORY_PCAP
 from tests.support.commands import output_of, run
-from tests.support.replaying import member_syn, mock_node, write_messages
+from tests.support.replaying import ack_with, member_syn, mock_node, write_messages
 
 UNKNOWN_VERSION = b"\x53\xb0\x63\x00"
 UNKNOWN_TYPE = b"\x53\xb0\x01\x63"
@@ -65,10 +66,11 @@ def skip_reasons(tmp_path):
 # --- what is held back ---
 
 
-@pytest.mark.parametrize("address", ["192.0.2.7:7280", "192.0.2.7:7281", "[2001:db8::7]:7280", "0.0.0.0:7280"])
+@pytest.mark.parametrize("port", [7280, 7281])
+@pytest.mark.parametrize("ip", ["192.0.2.7", "0.0.0.0", "[2001:db8::7]", "[::]", "[::ffff:192.0.2.7]", "[64:ff9b::7]"])
 @pytest.mark.parametrize("header", [UNKNOWN_VERSION, UNKNOWN_TYPE], ids=["version", "type"])
-def test_unknown_header_with_a_remote_address_is_held_back(skip_reasons, header, address):
-    assert skip_reasons(header + address_on_wire(address)) == [UNKNOWN_FORMAT]
+def test_unknown_header_with_a_remote_address_is_held_back(skip_reasons, header, ip, port):
+    assert skip_reasons(header + address_on_wire(f"{ip}:{port}")) == [UNKNOWN_FORMAT]
 
 
 def test_remote_address_after_an_unknown_operation_is_held_back(skip_reasons):
@@ -129,6 +131,23 @@ def test_replay_captures_only_sends_a_newer_remote_member_with_allow_remote(tmp_
 )
 def test_unknown_version_without_a_remote_address_is_sent(skip_reasons, body):
     assert skip_reasons(UNKNOWN_VERSION + body) == []
+
+
+def test_small_block_that_exceeds_its_declared_size_counts_as_damaged_and_is_sent(skip_reasons):
+    frame = bytearray(zstandard.compress(b"a" * 200))
+    frame[5] = 100  # the size of the contents
+    with pytest.raises(UnpackError, match=TOO_LARGE_ERROR):
+        decompress_block(bytes(frame))
+    assert skip_reasons(UNKNOWN_VERSION + block_bytes(BlockType.Compressed, bytes(frame))) == []
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "version"),
+    [("state", "stop", 28), ("temp", "v" * 28, 1), ("status", "running", 7280), ("backup", "v" * 28, 6)],
+)
+def test_length_of_a_string_is_not_taken_for_an_ip_version(skip_reasons, key, value, version):
+    ack = ack_with(KeyValueOp("first", "", version, "Set"), KeyValueOp(key, value, version, "Set"))
+    assert skip_reasons(in_unknown_version(encode(ack))) == []
 
 
 def test_number_is_not_taken_for_an_address_with_port_0(tmp_path):
