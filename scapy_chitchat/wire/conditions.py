@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from itertools import pairwise
-from typing import Any, TypeAlias
+from typing import Any, ClassVar, TypeAlias
 
 from scapy.base_classes import Gen
 from scapy.fields import AnyField, ByteField, ConditionalField, Field
@@ -61,17 +61,43 @@ class OnlyIf:
     equals: int
     assumed: int = 0
 
+    # The other conditions only differ in these two flags.
+    is_minimum: ClassVar[bool] = False
+    is_negated: ClassVar[bool] = False
+
     def holds(self, value: object) -> bool:
         """Return whether the condition is true if its field has this value."""
         if value is None or value is ABSENT:
             value = self.assumed
-        return bool(value == self.equals)
+        if self.is_minimum:
+            is_high_enough = not isinstance(value, int) or value >= self.equals  # a random version is a future one
+            return is_high_enough != self.is_negated
+        return bool(value == self.equals) != self.is_negated
 
     def __call__(self, pkt: Packet) -> bool:
         is_presence_byte = self.field != VERSION and self.field in presence_bytes(type(pkt)).values()
         if is_presence_byte and not is_on_wire(pkt.fieldtype[self.field], pkt):
             return self.holds(ABSENT)  # this protocol version doesn't have the optional number at all
         return self.holds(value_around(pkt, self.field))
+
+
+class Unless(OnlyIf):
+    """The opposite of OnlyIf: the condition that a field has any value other than ``equals``."""
+
+    is_negated = True
+
+
+class Since(OnlyIf):
+    """The condition for a field that the protocol version ``equals`` adds, and that all later ones keep."""
+
+    is_minimum = True
+
+
+class Before(OnlyIf):
+    """The opposite of Since: the condition for a field that the protocol version ``equals`` removes."""
+
+    is_minimum = True
+    is_negated = True
 
 
 def value_around(pkt: Packet, name: str) -> Any:
@@ -95,32 +121,6 @@ def value_around(pkt: Packet, name: str) -> Any:
         if not getattr(type(layer), "is_wire_layer", False):
             break  # only look in WirePackets, because IP has a version too
     return None
-
-
-@dataclass(frozen=True)
-class Unless(OnlyIf):
-    """The opposite of OnlyIf: the condition that a field has any value other than ``equals``."""
-
-    def holds(self, value: object) -> bool:
-        return not super().holds(value)
-
-
-@dataclass(frozen=True)
-class Since(OnlyIf):
-    """The condition for a field that the protocol version ``equals`` adds, and that all later ones keep."""
-
-    def holds(self, value: object) -> bool:
-        if value is None or value is ABSENT:
-            value = self.assumed
-        return not isinstance(value, int) or value >= self.equals  # a random version counts as a future one
-
-
-@dataclass(frozen=True)
-class Before(Since):
-    """The opposite of Since: the condition for a field that the protocol version ``equals`` removes."""
-
-    def holds(self, value: object) -> bool:
-        return not super().holds(value)
 
 
 def inner(field: AnyField) -> BareField:

@@ -16,7 +16,7 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire import fields as wire
 from scapy_chitchat.wire.blocks import BlocksField
-from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf, Since, Unless
+from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.protocol import FIRST_VERSIONS
 from scapy_chitchat.wire.stream import decompress_block
@@ -127,7 +127,7 @@ class Tables:
 
     def _condition(self, layer: Layer, field: BareField, when: object) -> specs.Condition:
         place = f"{layer.__name__}.{field.name}"
-        if not isinstance(when, (OnlyIf, Unless)):
+        if not isinstance(when, OnlyIf):
             raise CannotDescribeError(f"{place}: its condition must be an OnlyIf or an Unless")
         is_item = layer in self._structure.items
         is_own_field = any(other.name == when.field for other in layer.fields_desc)
@@ -136,9 +136,7 @@ class Tables:
         # In an item's conditions, "version" is the protocol version even if the item has its own field with that name.
         is_in_header = (when.field == VERSION) if is_item else not is_own_field
         is_negated = not when.holds(when.equals)
-        return specs.Condition(
-            when.field, int(when.equals), is_negated, is_in_header, is_minimum=isinstance(when, Since)
-        )
+        return specs.Condition(when.field, int(when.equals), is_negated, is_in_header, is_minimum=when.is_minimum)
 
     def _enumeration(self, layer: Layer, field: wire.KnownByteField, common: _Common) -> specs.Enumeration:
         value_names_key = self._registry.by_key[self._structure.key(layer, field.name)].value_names_key
@@ -167,7 +165,7 @@ class Tables:
 
     def _stream(self, layer: Layer, field: BlocksField, common: _Common) -> specs.Stream:
         type_name = field.packed.packed_as
-        if isinstance(field.last, (Unless, Since)) or field.last.field != type_name:
+        if field.last.is_negated or field.last.is_minimum or field.last.field != type_name:
             place = f"{layer.__name__}.{field.name}"
             raise CannotDescribeError(f"{place}: `last` must be an OnlyIf that tests the block's type")
         block = self._item_spec(field.block)
@@ -191,7 +189,7 @@ def _conditional_summaries(item: Layer, fields: Mapping[str, specs.FieldSpec]) -
     for when, template in item.item_summaries.items():
         if when is None:
             continue
-        if isinstance(when, (Unless, Since)) or not isinstance(fields.get(when.field), specs.Number):
+        if when.is_negated or when.is_minimum or not isinstance(fields.get(when.field), specs.Number):
             problem = "a summary's condition must be an OnlyIf that tests a number in the item"
             raise CannotDescribeError(f"{item.__name__}: {problem}")
         summaries[specs.Condition(when.field, int(when.equals))] = _parse_summary(item, template, fields)
