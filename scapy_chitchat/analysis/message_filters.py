@@ -15,7 +15,7 @@ from scapy_chitchat.capture.owner_clues import clues_in
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
-from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.records.sections import delta_of, digest_of, keys_of
 from scapy_chitchat.util.text import Patterns, matches
 
 
@@ -151,7 +151,7 @@ def _name_or_address(asked: End, name: Owner, address: str) -> list[str]:
 
 
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
-    key_values = (op for op in delta_of(captured.message) if isinstance(op, KeyValueOp))
+    key_values = keys_of(delta_of(captured.message))
     return (op for op in key_values if not node or matches(node, op.node_id))
 
 

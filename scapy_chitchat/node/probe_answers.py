@@ -19,7 +19,7 @@ from typing import Literal
 from scapy_chitchat.node.members import KeyValue, Member
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, reached, sections
+from scapy_chitchat.records.sections import Section, keys_of, reached, sections
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 _State = Literal["alive", "silent", "ghost"]
@@ -96,8 +96,8 @@ class _KnownMember:
             version = reached(op)
             if version <= self.told_up_to:
                 continue
-            if isinstance(op, KeyValueOp):
-                self.ops[op.key] = op
+            for key_value in keys_of([op]):
+                self.ops[key_value.key] = key_value
             self.told_up_to = version
         self.max_version = max(self.max_version, self.told_up_to)
         return self.told_up_to > before

@@ -82,6 +82,11 @@ def reached(change: Change) -> int:
     return change.max_version if type(change) is SetMaxVersionOp else 0
 
 
+def keys_of(operations: Iterable[DeltaItem]) -> list[KeyValueOp]:
+    """Return the changes that these operations make to keys."""
+    return [op for op in operations if type(op) is KeyValueOp]
+
+
 def sections(delta: Sequence[DeltaItem]) -> list[Section]:
     """Return the sections of a delta. Raises ValueError if the delta does not begin with a Node operation."""
     starts = [place for place, op in enumerate(delta) if type(op) is NodeOp]

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, sections
+from scapy_chitchat.records.sections import Section, keys_of, sections
 
 
 @dataclass
@@ -39,11 +39,10 @@ class SentMember:
         if section.node.from_version_excluded == 0 and gc_version > max(self.last_gc_version, self.reached):
             self.keys.clear()  # the section replaces the whole member
         self.last_gc_version = max(self.last_gc_version, gc_version)
-        for op in section.changes:
-            if isinstance(op, KeyValueOp):
-                known_version = self.keys[op.key].version if op.key in self.keys else 0
-                if op.version > known_version:
-                    self.keys[op.key] = op
+        for op in keys_of(section.changes):
+            known_version = self.keys[op.key].version if op.key in self.keys else 0
+            if op.version > known_version:
+                self.keys[op.key] = op
         self.reached = max(self.reached, section.reached)
 
 
@@ -93,9 +92,7 @@ class SelectedValues:
     def _record_pending(self) -> None:
         for member, section in self._pending:
             keys = self.members[member]
-            for op in section.changes:
-                if type(op) is not KeyValueOp:
-                    continue
+            for op in keys_of(section.changes):
                 if op.key not in keys or op.version > keys[op.key].version:
                     keys[op.key] = NewestVersion(op.version, set())
                 if op.version == keys[op.key].version:

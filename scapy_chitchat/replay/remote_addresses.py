@@ -23,7 +23,7 @@ from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeO
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
-from scapy_chitchat.records.sections import TYPES_WITH_ID, body_id_of, delta_of, digest_of
+from scapy_chitchat.records.sections import TYPES_WITH_ID, body_id_of, delta_of, digest_of, keys_of
 from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
 from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
 
@@ -84,7 +84,7 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
 
 def first_remote_value(operations: Iterable[DeltaItem]) -> KeyValueOp | None:
     """Return the first key-value that may contain another machine's address, or None."""
-    pairs = [op for op in operations if type(op) is KeyValueOp]
+    pairs = keys_of(operations)
     keys = " ".join([op.key for op in pairs])
     values = " ".join([op.value for op in pairs])
     if not (may_have_host(keys.encode()) or value_may_have_host(values)):  # much faster than checking one by one

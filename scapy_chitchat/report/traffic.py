@@ -12,8 +12,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.records.checks import Finding
-from scapy_chitchat.records.classes import KeyValueOp
-from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.records.sections import delta_of, digest_of, keys_of
 from scapy_chitchat.report.bins import Bins, count_bounded
 from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.protocol import MessageType
@@ -49,7 +48,7 @@ def figures_of(message: CapturedMessage) -> MessageFigures:
     record, findings = message.message, message.findings
     if record is None:
         return MessageFigures(message._kind, findings=findings)
-    sizes = [(op.key, _length(op.key) + _length(op.value)) for op in delta_of(record) if type(op) is KeyValueOp]
+    sizes = [(op.key, _length(op.key) + _length(op.value)) for op in keys_of(delta_of(record))]
     return MessageFigures(record.type, record.version, len(digest_of(record)), sizes, findings)
 
 

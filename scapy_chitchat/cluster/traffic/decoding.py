@@ -21,7 +21,7 @@ from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import Digest as DigestOutline
 from scapy_chitchat.records.outlines import Outline, operations, outline
-from scapy_chitchat.records.sections import sections
+from scapy_chitchat.records.sections import keys_of, sections
 from scapy_chitchat.wire.headers import has_unknown_type
 
 
@@ -201,7 +201,7 @@ def _decode_section(data: bytes, protocol: int) -> ReadSection:
         subject=id_of(section.node),
         last_gc_version=section.node.last_gc_version,
         from_version_excluded=section.node.from_version_excluded,
-        key_values=[change for change in section.changes if isinstance(change, KeyValueOp)],
+        key_values=keys_of(section.changes),
         max_version=section.reached,
         fatal=next(fatal_codes, ""),
     )

@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.targets.view import View
 from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, delta_of, sections
+from scapy_chitchat.records.sections import Section, delta_of, keys_of, sections
 from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED, named_nodes
 from scapy_chitchat.wire.protocol import DeletionStatus
 
@@ -123,7 +123,7 @@ def _entry(op: KeyValueOp) -> tuple[str, str, int]:
 
 def _entries_sent_about(generation: ChitchatId, messages: Iterable[bytes]) -> Planted:
     changes = (op for section in _sections_about(generation, messages) for op in section.changes)
-    return {_entry(op) for op in changes if isinstance(op, KeyValueOp)}
+    return {_entry(op) for op in keys_of(changes)}
 
 
 class Strangers:

@@ -32,7 +32,7 @@ from scapy_chitchat.fuzz.strategies.registry import CaseMessages, strategy
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp
 from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.records.sections import delta_of, keys_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 # This module's path was released, so the names that it used to define can still be imported from it.
@@ -74,7 +74,7 @@ def keys_in(messages: Iterable[bytes]) -> Iterator[KeyValueOp]:
     """Yield the key-value pairs in all messages that can be decoded."""
     for data in messages:
         with suppress(DecodeError):
-            yield from (op for op in delta_of(decode(data)) if type(op) is KeyValueOp)
+            yield from keys_of(delta_of(decode(data)))
 
 
 # --- members ---

@@ -12,7 +12,7 @@ from scapy_chitchat.deprecated import ViewRuns
 from scapy_chitchat.node.requests import try_decode
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
+from scapy_chitchat.records.sections import Section, delta_of, digest_of, keys_of, sections
 
 
 class View(ViewRuns):
@@ -39,7 +39,7 @@ class View(ViewRuns):
     def keys(self, generation: ChitchatId) -> Mapping[str, KeyValueOp]:
         """Return a generation's key-values, including deleted ones. The answer may not have had room for them all."""
         section = self._sections.get(generation)
-        return {op.key: op for op in section.changes if isinstance(op, KeyValueOp)} if section else {}
+        return {op.key: op for op in keys_of(section.changes)} if section else {}
 
     def holds(self, entries: Iterable[NodeDigest]) -> bool:
         """Return True if the node knows the generation of each entry, with all versions up to its max_version."""
