@@ -174,7 +174,7 @@ class Aliases:
             if isinstance(value, tuple):
                 items = map(self.record, value)
                 fields[name] = tuple(sorted(items, key=digest_order) if name == "digest" else items)
-            elif name == "gossip_advertise_addr":
+            elif name == "gossip_advertise_addr" and value:  # it is UNSET in the protocol versions without it
                 host, _, port = value.rpartition(":")
                 ip = self.ip(host.strip("[]"))
                 fields[name] = f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"

@@ -151,8 +151,7 @@ def _name_or_address(asked: End, name: Owner, address: str) -> list[str]:
 
 
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
-    key_values = keys_of(delta_of(captured.message))
-    return (op for op in key_values if not node or matches(node, op.node_id))
+    return (op for op in keys_of(delta_of(captured.message)) if not node or matches(node, op.node_id))
 
 
 PERIOD = Filter(

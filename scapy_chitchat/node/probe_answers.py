@@ -96,8 +96,7 @@ class _KnownMember:
             version = reached(op)
             if version <= self.told_up_to:
                 continue
-            for key_value in keys_of([op]):
-                self.ops[key_value.key] = key_value
+            self.ops.update((change.key, change) for change in keys_of([op]))
             self.told_up_to = version
         self.max_version = max(self.max_version, self.told_up_to)
         return self.told_up_to > before

@@ -19,19 +19,14 @@ from scapy_chitchat.records.identity import ChitchatId, Identified, id_of
 Change: TypeAlias = KeyValueOp | SetMaxVersionOp
 """An operation within a section."""
 
-
-def _types_with(*fields: str) -> frozenset[str]:
-    return frozenset(record.__name__ for record in get_args(Message) if set(fields) <= set(record.__struct_fields__))
-
-
-TYPES_WITH_DELTA = _types_with("delta")
-TYPES_WITH_ID = _types_with(*ChitchatId._fields)
-"""The message types with a node identity outside their digest and delta, should the protocol ever gain one."""
+TYPES_WITH_DELTA = frozenset(record.__name__ for record in get_args(Message) if "delta" in record.__struct_fields__)
 
 
 def body_id_of(message: Message | None) -> ChitchatId | None:
-    """Return the node identity that a message has outside its digest and delta, if any."""
-    return id_of(cast("Identified", message)) if message is not None and message.type in TYPES_WITH_ID else None
+    """Return the node identity that a message has outside its digest and delta, should the protocol ever gain one."""
+    if not getattr(message, "gossip_advertise_addr", None):  # it is UNSET in the protocol versions without it
+        return None
+    return id_of(cast("Identified", message)) if hasattr(message, "node_id") else None
 
 
 def digest_of(message: Message | None) -> tuple[NodeDigest, ...]:

@@ -20,10 +20,10 @@ from scapy_chitchat.net.hosts import has_other_host, may_have_host, value_may_ha
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeOp
-from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.codec import WITH_OWN_ADDRESS, DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
-from scapy_chitchat.records.sections import TYPES_WITH_ID, body_id_of, delta_of, digest_of, keys_of
+from scapy_chitchat.records.sections import body_id_of, delta_of, digest_of, keys_of
 from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
 from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
 
@@ -70,7 +70,7 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
         parts = outline(data, LARGEST_DECODED)
         in_digest = parts.digest[0].heads if parts.digest else ()
         nodes: Collection[ChitchatId] = [*in_digest, *(subject(section, parts.version) for section in parts.delta)]
-        if parts.type not in TYPES_WITH_ID and not may_have_host(b"".join(parts.delta)):
+        if (parts.type, parts.version) not in WITH_OWN_ADDRESS and not may_have_host(b"".join(parts.delta)):
             return HeardNodes(nodes, any_remote(nodes, reader_address))
     except ValueError:  # an unusual message, which a node may accept all the same
         pass
@@ -102,7 +102,7 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     streams = unchecked_streams(data, error)
     if not streams:
         return False
-    if decoded.get("type") in TYPES_WITH_ID:
+    if (decoded.get("type"), decoded.get("version")) in WITH_OWN_ADDRESS:
         return True  # the identity may come after the point where we gave up
     has_read_digest = "digest" in error._read and error.stream != "digest"
     if "digest" in streams and not has_read_digest:

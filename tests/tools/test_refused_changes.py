@@ -7,30 +7,35 @@ import sys
 import pytest
 
 from scapy_chitchat.wire.protocol import ProtocolVersion
-from tests.support.project_copies import copy_environment, copy_project
+from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
 
-pytestmark = [
-    pytest.mark.long,
-    pytest.mark.skipif(max(ProtocolVersion) > 1, reason="these tests declare a V2 of their own"),
-]
+pytestmark = pytest.mark.long
 
-HELPERS = """
+NEWEST = max(ProtocolVersion)
+NEXT = NEWEST + 1
+
+HELPERS = f"""
 from scapy.fields import *
 from scapy_chitchat.wire.conditions import Before, Since
+from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.protocol import DeltaOpTag
 
 def new(field):
-    return ConditionalField(field, Since("version", 2))
+    return ConditionalField(field, Since("version", {NEXT}))
 
 def old(field):
-    return ConditionalField(field, Before("version", 2))
+    return ConditionalField(field, Before("version", {NEXT}))
 
 def counted_list(name, *layers):
-    count = FieldLenField(f"{name}_count", None, count_of=name, fmt="<H")
+    count = FieldLenField(name + "_count", None, count_of=name, fmt="<H")
     return new(count), new(ItemsField(name, layers, count_from=count.name))
 
 class Extra(WirePacket):
     fields_desc = [LELongField("size", 0)]
+
+class Tagged(WirePacket):
+    fields_desc = [TagField("tag", 0, DeltaOpTag, refused_as="bad-tag")]
 
 class Register(WirePacket):
     fields_desc = [LELongField("size", 0)]
@@ -50,30 +55,33 @@ CLUSTER_ID_LEN = 'FieldLenField("cluster_id_len", None, length_of="cluster_id", 
 SET_MAX_TAG = 'TagField("tag", DeltaOpTag.SetMaxVersion, DeltaOpTag, refused_as="bad-tag")'
 BLOCK_LEN = 'ConditionalField(FieldLenField("len", None, length_of="data", fmt="<H"), _NOT_LAST)'
 PORT = 'LEShortField("port", UDP_PORTS[0])'
-ACK = "fields_desc = [*DELTA]"
+BAD_CLUSTER = "fields_desc = []"
 RETYPED = "a field can't be retyped or moved"
 
 CHANGES = {
-    "retyped in V2": (
+    "retyped in a new version": (
         {HEARTBEAT: f'old({HEARTBEAT}), new(LEIntField("heartbeat", 0))'},
         f"NodeDigest.heartbeat: {RETYPED}",
     ),
     "retyped in place": ({HEARTBEAT: 'LEIntField("heartbeat", 0)'}, f"NodeDigest.heartbeat: {RETYPED}"),
     "retyped with Scapy's MultipleTypeField": (
-        {HEARTBEAT: f'MultipleTypeField([(LEIntField("heartbeat", 0), Since("version", 2))], {HEARTBEAT})'},
+        {HEARTBEAT: f'MultipleTypeField([(LEIntField("heartbeat", 0), Since("version", {NEXT}))], {HEARTBEAT})'},
         f"NodeDigest.heartbeat: {RETYPED}",
     ),
     "made optional": (
         {FROM_VERSION: f'new(ByteField("has_it", 0)), ConditionalField({FROM_VERSION}, Unless("has_it", 0))'},
         f"NodeOp.from_version_excluded: {RETYPED}",
     ),
-    "moved in V2": (
+    "moved in a new version": (
         {KEY_VERSION: f"old({KEY_VERSION})", STATUS: f"{STATUS}, new({KEY_VERSION})"},
         f"KeyValueOp.version: {RETYPED}",
     ),
     "moved in place": ({f"{KEY_VERSION},": "", STATUS: f"{STATUS}, {KEY_VERSION}"}, f"KeyValueOp.status: {RETYPED}"),
     "deleted": ({f"{FROM_VERSION},": ""}, "NodeOp.from_version_excluded: V0 and V1 still have it"),
-    "heartbeat removed": ({HEARTBEAT: f"old({HEARTBEAT})"}, "NodeDigest.heartbeat is missing in protocol version 2"),
+    "heartbeat removed": (
+        {HEARTBEAT: f"old({HEARTBEAT})"},
+        f"NodeDigest.heartbeat is missing in protocol version {NEXT}",
+    ),
     "key version removed": ({KEY_VERSION: f"old({KEY_VERSION})"}, "KeyValueOp.version is missing"),
     "generation removed": ({GENERATION: f"old({GENERATION})"}, "NodeDigest.generation_id is missing"),
     "string removed": (
@@ -99,9 +107,9 @@ CHANGES = {
     ),
     "port retyped": ({PORT: 'LEIntField("port", 0)'}, f"NodeDigest.port: {RETYPED}"),
     "port removed": ({PORT: f"old({PORT})"}, "NodeDigest.ip_version: follow it directly with the IP address and"),
-    "identity in some versions": (
-        {ACK: "fields_desc = [*map(new, CHITCHAT_ID), *DELTA]"},
-        "ChitchatAck.gossip_advertise_addr: a message must have this in all of its versions",
+    "two identities with the same names": (
+        {BAD_CLUSTER: "fields_desc = [*map(new, CHITCHAT_ID), *map(new, CHITCHAT_ID)]"},
+        "give the new field another name",
     ),
     "delta in some versions": (
         {CLUSTER_ID: f"{CLUSTER_ID}, *map(new, DELTA)"},
@@ -113,7 +121,7 @@ CHANGES = {
     ),
     "list of empty items": (
         {CLUSTER_ID: f'{CLUSTER_ID}, *counted_list("extras", Empty)'},
-        "ChitchatSyn.extras: its items are empty in protocol version 2",
+        f"ChitchatSyn.extras: its items are empty in protocol version {NEXT}",
     ),
     "Lua keyword": ({CLUSTER_ID: f'{CLUSTER_ID}, new(ByteField("until", 0))'}, "ChitchatSyn.until: rename it"),
     "layer named like a C keyword": (
@@ -121,16 +129,26 @@ CHANGES = {
         "Register: rename this layer",
     ),
     "string named like a list": (
-        {ACK: f"fields_desc = [*DELTA, new({CLUSTER_ID_LEN}), new({CLUSTER_ID})]".replace("cluster_id", "digest")},
-        "ChitchatAck.digest: rename it",
+        {BAD_CLUSTER: f"fields_desc = [new({CLUSTER_ID_LEN}), new({CLUSTER_ID})]".replace("cluster_id", "digest")},
+        "ChitchatBadCluster.digest: rename it",
     ),
     "C keyword": ({STATUS: f'{STATUS}, new(ByteField("union", 0))'}, "KeyValueOp.union: rename it"),
-    "before the tag": ({SET_MAX_TAG: f'new(ByteField("flags", 0)), {SET_MAX_TAG}'}, "SetMaxVersionOp.flags: put it"),
+    "before the tag": ({SET_MAX_TAG: f'new(ByteField("flags", 0)), {SET_MAX_TAG}'}, "extend branch_on_tag"),
+    "changed tag": ({SET_MAX_TAG: SET_MAX_TAG.replace("DeltaOpTag.SetMaxVersion", "99")}, "SetMaxVersionOp.tag: "),
+    "removed from V1": (
+        {FROM_VERSION: f"new({FROM_VERSION})"},
+        "NodeOp.from_version_excluded: V0 and V1 still have it",
+    ),
+    "name of the operation's type": ({STATUS: f'{STATUS}, new(ByteField("op", 0))'}, "KeyValueOp.op: rename it"),
+    "list with tags": (
+        {CLUSTER_ID: f'{CLUSTER_ID}, *counted_list("extras", Tagged)'},
+        "ChitchatSyn.extras: a new list can't have blocks or tags yet",
+    ),
     "in a block": ({BLOCK_LEN: f'{BLOCK_LEN}, new(LEIntField("crc", 0))'}, "Block.crc: blocks are read by hand"),
     "list in an item": ({STATUS: f'{STATUS}, *counted_list("extras", Extra)'}, "KeyValueOp.extras: an item can't"),
-    "list of addresses": (
+    "list of digest entries": (
         {CLUSTER_ID: f'{CLUSTER_ID}, *counted_list("seeds", NodeDigest)'},
-        "ChitchatSyn.seeds: give a new list a count and a single layer",
+        "ChitchatSyn.seeds: give its items a layer and a record of their own",
     ),
     "list without a count": (
         {CLUSTER_ID: f'{CLUSTER_ID}, new(ItemsField("extras", [Extra]))'},
@@ -147,18 +165,20 @@ CHANGES = {
 
 
 def edit(path, replacements):
+    """Replace the first occurrence of each string. Later ones may come from a format that has since been declared."""
     text = path.read_text("utf-8")
     for old, new in replacements.items():
-        assert text.count(old) == 1, old
-        text = text.replace(old, new)
+        assert old in text
+        text = text.replace(old, new, 1)
     path.write_text(text, "utf-8")
 
 
 @pytest.fixture
 def package(tmp_path):
-    """The package in a copy of the project, with a V2 and the HELPERS."""
+    """The package in a copy of the project, with one more protocol version and the HELPERS."""
     package = copy_project(tmp_path, "scapy_chitchat", "tools", "pyproject.toml") / "scapy_chitchat"
-    edit(package / "wire/protocol.py", {"    V1 = 1\n": "    V1 = 1\n    V2 = 2\n"})
+    newest = f"    {NEWEST.name} = {NEWEST.value}\n"
+    edit(package / "wire/protocol.py", {newest: f"{newest}    V{NEXT} = {NEXT}\n"})
     edit(package / "wire/layers.py", {"import annotations\n": f"import annotations\n{HELPERS}"})
     return package
 
@@ -177,11 +197,40 @@ def test_change_that_cannot_be_declared_is_refused_in_one_sentence(package, repl
     assert expected in refusal(package)
 
 
-@pytest.mark.parametrize("name", ["Revokd", "Compressed", "Node"], ids=["typo", "block type", "ambiguous"])
+@pytest.mark.parametrize("name", ["Revokd", f"V{NEXT}", "Twice"], ids=["typo", "version", "ambiguous"])
 def test_first_version_is_refused_unless_its_name_is_of_one_type_operation_or_status(package, name):
-    changes = {"] = {}": f"] = {{{name!r}: ProtocolVersion.V2}}", "Ttl = 2\n": "Ttl = 2\n    Node = 3\n"}
+    changes = {
+        "def first_version(": f"FIRST_VERSIONS[{name!r}] = {NEXT}\ndef first_version(",
+        "DeleteAfterTtl = 2\n": "DeleteAfterTtl = 2\n    Twice = 99\n",
+        "SetMaxVersion = 2\n": "SetMaxVersion = 2\n    Twice = 99\n",
+    }
     edit(package / "wire/protocol.py", changes)
     assert refusal(package).startswith(f"FIRST_VERSIONS[{name!r}]")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        pytest.param("Uncompressed = 2\n", "Uncompressed = 2\n    Lz4 = 99\n", "BlockType.Lz4", id="new block type"),
+        pytest.param("DeleteAfterTtl = 2\n", "DeleteAfterTtl = 99\n", "DeletionStatus.DeleteAfterTtl", id="renumbered"),
+        pytest.param("SetMaxVersion = 2\n", "MaxVersion = 2\n", "DeltaOpTag.SetMaxVersion", id="renamed"),
+        pytest.param("BadCluster = 3\n", "BadCluster = 3\n    Quit = 3\n", "MessageType.Quit", id="reused"),
+        pytest.param("MAGIC = 45139", "MAGIC = 45140", "MAGIC", id="magic"),
+        pytest.param(
+            "def first_version(", "FIRST_VERSIONS['Ack'] = 1\ndef first_version(", "MessageType.Ack", id="later"
+        ),
+    ],
+)
+def test_changed_number_or_new_block_type_is_refused(package, old, new, expected):
+    edit(package / "wire/protocol.py", {old: new})
+    assert refusal(package).startswith(f"{expected}: ")
+
+
+def test_removing_a_field_is_accepted_after_following_the_advice(package):
+    edit(package / "wire/layers.py", {HEARTBEAT: f"old({HEARTBEAT})"})
+    assert "add it to REMOVABLE" in refusal(package)
+    edit(package.parent / "tools/codec/checks.py", {"REMOVABLE = {": 'REMOVABLE = {"NodeDigest.heartbeat", '})
+    assert "generated.py written" in run_python_in_copy(package.parent, "-m", "tools.regenerate", "codec")
 
 
 def test_new_field_of_a_released_record_is_refused_without_a_default(package):

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Refuses the changes to the layers that would generate fine, but break the package's handwritten code.
 
-Each error is one sentence that names the field and says what to do. values.py refuses fields that it can't read at all.
+Each error is one sentence that names the field and says what to do. The advice must never ask for other bytes on the
+wire, because those are chitchat's choice. values.py refuses fields that it can't read at all.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from scapy.fields import LELongField, LEShortField
 
 from scapy_chitchat.records.classes import DeltaItem
 from scapy_chitchat.wire import headers, layers, protocol
-from scapy_chitchat.wire.conditions import inner, presence_bytes, removed_numbers
+from scapy_chitchat.wire.conditions import inner, presence_bytes
 from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField, TagField
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
 from scapy_chitchat.wire.packet import WirePacket
@@ -71,7 +72,15 @@ def _check_framing() -> None:
         raise UnsupportedError(f"Block.{name}: blocks are read by hand, so update wire/items.py and check_layers")
     for layer in DELTA.layers:
         if not isinstance(layer.fields_desc[0], TagField):
-            raise UnsupportedError(f"{layer.__name__}.{layer.fields_desc[0].name}: put it after the operation's tag")
+            raise UnsupportedError(
+                f"{layer.__name__}.{layer.fields_desc[0].name}: every decoder expects an operation to start with its "
+                "tag, so extend branch_on_tag in tools/codec/statements.py, wire/lists.py, records/errors.py, "
+                "wireshark/model and then _check_framing"
+            )
+        if protocol.DeltaOpTag.__members__.get(layer.__name__.removesuffix("Op")) != layer.fields_desc[0].default:
+            raise UnsupportedError(
+                f"{layer.__name__}.tag: an operation's layer must be called NAMEOp, and have the tag DeltaOpTag.NAME"
+            )
     record_names = [record.__name__ for record in get_args(DeltaItem)]
     layer_names = [DELTA.by_tag[tag].__name__ for tag in sorted(DELTA.by_tag)]
     if record_names != layer_names:
@@ -94,6 +103,8 @@ def _check_field(layer: Any, field: Any) -> None:
     taken = _C_KEYWORDS if layer in layers.ITEMS else _C_KEYWORDS | LUA_KEYWORDS | _JSON_KEYS | _READERS
     if not isinstance(field, ItemsField) and layer not in layers.ITEMS:
         taken = taken | LISTS.keys()
+    if layer in DELTA.layers:
+        taken = taken | {"op"}  # the key of an operation's type in JSON
     if field.name in taken or hasattr(WirePacket, field.name):
         raise UnsupportedError(f"{place}: rename it, because Scapy, Lua, C or our own code already uses that name")
     if type(field) is KnownByteField:
@@ -106,15 +117,22 @@ def _check_field(layer: Any, field: Any) -> None:
 def _check_list(layer: Any, items: Any) -> None:
     place = f"{layer.__name__}.{items.name}"
     if layer in layers.ITEMS:
-        raise UnsupportedError(f"{place}: an item can't contain a list, so move the list into a message")
+        raise UnsupportedError(
+            f"{place}: an item can't contain a list yet, so extend tools/codec/statements.py, records/errors.py, "
+            "wireshark/model and then _check_list"
+        )
     if (items.layers, items.blocks_from) != (LISTS[items.name].layers, LISTS[items.name].blocks_from):
         raise UnsupportedError(f"{place}: another message has a different list with this name, so rename one of them")
     if items is DELTA or items is layers.DIGEST[-1]:
         return
+    if items.layers[0] in RELEASED:
+        raise UnsupportedError(f"{place}: give its items a layer and a record of their own, even with the same fields")
     kinds = {value.kind for _, values in layouts(items.layers[0]) for value in values}
-    is_plain = len(items.layers) == 1 and kinds <= {"number", "optional", "choice", "text"}
-    if items.blocks_from or not is_plain:
-        raise UnsupportedError(f"{place}: give a new list a count and a single layer, with no tag, address or blocks")
+    if items.blocks_from or len(items.layers) > 1 or "tag" in kinds:
+        raise UnsupportedError(
+            f"{place}: a new list can't have blocks or tags yet, so extend tools/codec/statements.py, "
+            "records/errors.py, records/skimming.py and then _check_list"
+        )
 
 
 def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
@@ -131,27 +149,29 @@ def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
     for protocols, values in layouts(layer):
         for name in sorted(released.keys() - {field.name for value in values for field in value.fields}):
             place = f"{layer.__name__}.{name}"
-            if place not in REMOVABLE or name not in removed_numbers(layer):
+            if protocols[0] <= protocol.ProtocolVersion.V1:
+                raise UnsupportedError(f"{place}: V0 and V1 still have it, so keep it, with a Before condition")
+            if place not in REMOVABLE:
                 raise UnsupportedError(
                     f"{place} is missing in protocol version {protocols[0]}, but the checks and the diagnosis need "
-                    "it: keep it, or update the code that reads it and then RELEASED in tools/codec/checks.py"
+                    "it: update the code that reads it, and then add it to REMOVABLE in tools/codec/checks.py"
                 )
 
 
 def _check_message_in_each_version(message: Any, first_version: int) -> None:
-    """The handwritten code uses a message's type to tell whether it has a digest, a delta or a node's identity."""
+    """The handwritten code uses a message's type to tell whether it has a digest or a delta."""
     versions = [int(version) for version in protocol.ProtocolVersion if version >= first_version]
     names = [{value.name for value in values_of(message, version)} for version in versions]
-    for name in ("digest", "delta", "gossip_advertise_addr"):
+    for name in ("digest", "delta"):
         if len({name in layout for layout in names}) > 1:
             raise UnsupportedError(
-                f"{message.__name__}.{name}: a message must have this in all of its versions or in none, so remove "
-                "the condition, or declare a new message type"
+                f"{message.__name__}.{name}: a message must have this in all of its versions or in none, so extend "
+                "digest_of and delta_of in records/sections.py, their callers and then _check_message_in_each_version"
             )
     for version in versions:
         for value in values_of(message, version):
             if value.kind == "counted" and not values_of(value.fields[-1].layers[0], version):
                 raise UnsupportedError(
-                    f"{message.__name__}.{value.name}: its items are empty in protocol version {version}, so give "
-                    "them a field, or give the list a condition"
+                    f"{message.__name__}.{value.name}: its items are empty in protocol version {version}, so leave "
+                    "the list out of that version, and declare any count that is still sent as a plain number"
                 )

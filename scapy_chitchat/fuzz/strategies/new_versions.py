@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from msgspec import structs
 
-from scapy_chitchat.fuzz.strategies.draw import Draw
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, Draw
 from scapy_chitchat.fuzz.strategies.messages import as_case, ordinary_message
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages, strategy
 from scapy_chitchat.records import classes
@@ -19,7 +19,7 @@ from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.conditions import BareField, inner, presence_bytes, versioned_fields
-from scapy_chitchat.wire.fields import KnownByteField, StringField
+from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import ProtocolVersion
@@ -53,7 +53,7 @@ def _filled(draw: Draw, record: R) -> R:
     """Return a message or an item with drawn values in the fields that depend on the version, also in its items."""
     name = type(record).__name__
     layer = getattr(layers, f"Chitchat{name}" if isinstance(record, Message) else name)
-    fields = {field.name: inner(field) for field in layer.fields_desc}
+    fields = {getattr(field, "joined_as", field.name): field for field in map(inner, layer.fields_desc)}
     values: dict[str, Any] = {}
     for key in filter(fields.__contains__, record.__struct_fields__):
         old, field = getattr(record, key), fields[key]
@@ -68,6 +68,8 @@ def _drawn_value(draw: Draw, layer: type[WirePacket], field: BareField) -> objec
     """Return a value for one of a layer's fields, in the form that its record has."""
     if isinstance(field, ItemsField):
         return tuple(_drawn_item(draw, field.layers[0]) for _ in range(draw.below(4)))
+    if isinstance(field, AddressField):
+        return draw.pick(FAKE_NODES).gossip_advertise_addr
     if isinstance(field, StringField):
         return draw.long_text() if draw.chance(1) else draw.text()
     if isinstance(field, KnownByteField):
@@ -79,8 +81,8 @@ def _drawn_value(draw: Draw, layer: type[WirePacket], field: BareField) -> objec
 
 def _drawn_item(draw: Draw, layer: type[WirePacket]) -> object:
     record = getattr(classes, layer.__name__)
-    fields = [inner(field) for field in layer.fields_desc if field.name in record.__struct_fields__]
-    return record(**{field.name: _drawn_value(draw, layer, field) for field in fields})
+    fields = {getattr(field, "joined_as", field.name): field for field in map(inner, layer.fields_desc)}
+    return record(**{key: _drawn_value(draw, layer, fields[key]) for key in record.__struct_fields__})
 
 
 if VERSIONS:
