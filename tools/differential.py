@@ -3,9 +3,9 @@
 
     python -m tools.differential --count 1000000 --seed 1
 
-Each input goes to our decoder and to the newest chitchat, and also to 0.11 unless it uses V1. The decoders must
-either reject it for the same reason, or accept it and return the same values. If the crate can encode the message
-again, our encoder must produce the same bytes. The exit code is 1 if there are any differences.
+Each input goes to our decoder and to the newest chitchat, and also to 0.11 unless it uses a version after V0. The
+decoders must either reject it for the same reason, or accept it and return the same values. If the crate can encode the
+message again, our encoder must produce the same bytes. The exit code is 1 if there are any differences.
 
 We skip inputs that are too large for a datagram, or that exceed our own limit on decompressed data.
 """
@@ -27,11 +27,11 @@ from msgspec import structs
 
 from scapy_chitchat import DecodeError, Message, encode
 from scapy_chitchat.records.addresses import sort_key
-from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, SetMaxVersionOp
+from scapy_chitchat.records.classes import DeltaItem, SetMaxVersionOp
 from scapy_chitchat.records.codec import Decoded, decode_whole
 from scapy_chitchat.records.identity import id_of
-from scapy_chitchat.records.sections import Section, sections
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+from scapy_chitchat.records.sections import Section, keys_of, sections
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, ProtocolVersion
 from tests.support import debug_text
 from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tests.support.mutator import Mutator
@@ -42,6 +42,7 @@ BATCH_SIZE = 2000
 MAX_DIFFERENCES_SHOWN = 20
 MAX_DIFFERENCE_LENGTH = 5000
 VERSION_BYTE = slice(2, 3)
+AFTER_V0 = {bytes([version]) for version in ProtocolVersion if version != ProtocolVersion.V0}
 
 
 def matches_crate_error(code: str, crate_error: str) -> bool:
@@ -66,7 +67,7 @@ def normalize(message: Message) -> Message:
 
 def _normalize_section(section: Section) -> Iterator[DeltaItem]:
     yield section.node
-    key_values = [op for op in section.changes if isinstance(op, KeyValueOp)]
+    key_values = keys_of(section.changes)
     yield from key_values
     if section.reached and not key_values:
         yield SetMaxVersionOp(section.reached)
@@ -131,8 +132,7 @@ class CrateComparer:
             if not (isinstance(ours, DecodeError) and ours.code == "stream-limit"):
                 results.append((data, ours))
         self._compare(NEWEST, results, tally)
-        without_v1 = [(data, ours) for data, ours in results if data[VERSION_BYTE] != b"\x01"]
-        self._compare("0.11", without_v1, tally)
+        self._compare("0.11", [(data, ours) for data, ours in results if data[VERSION_BYTE] not in AFTER_V0], tally)
 
     def _compare(self, version: str, results: list[tuple[bytes, Decoded | DecodeError]], tally: Tally) -> None:
         answers = self.oracles[version].ask([data for data, _ in results])
@@ -159,15 +159,19 @@ class CrateComparer:
         text = answer["debug"]
         if version == "0.11":  # this release has no envelope around its messages
             text = f"ChitchatEnvelope {{ version: V0, message: {text} }}"
-        their_values = debug_text.parse(text)
-        our_values = debug_text.to_debug_form(ours.message.as_dict())
+        try:
+            their_values = debug_text.parse(text)
+            our_values = debug_text.to_debug_form(ours.message.as_dict())
+        except ValueError as error:
+            tally.add_difference(f"can't compare the values with {version} ({error})", data, ours.message, text)
+            return
         if our_values != their_values:
             tally.add_difference(f"{version} decodes different values", data, our_values, their_values)
         elif answer["hex"] is not None:
             tally.reencoded[version] += 1
             our_hex = encode(normalize(ours.message)).hex()
             if our_hex != answer["hex"]:
-                tally.add_difference(f"{version} encodes different bytes", data, our_hex, answer["hex"])
+                tally.add_difference(f"{version} encodes different bytes (see normalize)", data, our_hex, answer["hex"])
 
 
 def compare_seed(seed: int, count: int) -> Tally:

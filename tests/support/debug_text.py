@@ -2,6 +2,9 @@
 """Parses the Rust debug output (``{:?}``) of a message, so that we can compare what a real node read with what we read.
 
 A node stores a digest as a map, and groups a delta by node. ``to_debug_form`` converts our messages to the same form.
+
+Fields that a new release adds to a struct are skipped. tools/differential.py still checks those, because it also
+compares the bytes that both sides encode. A new message type, or a renamed or removed field, has to be added here.
 """
 
 from __future__ import annotations
@@ -19,25 +22,40 @@ _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "0": "\0"}
 _STRING = r'"((?:[^"\\]|\\.)*)"'
 # A node_id is printed without quotes or escapes, so take the shortest one that lets the rest match.
 _IDENTITY = r"(.*?):(\d+):((?:\d+\.){3}\d+|\[[0-9a-f:.]+\]):(\d+)"
-_ENVELOPE = re.compile(r"ChitchatEnvelope \{ version: V(\d+), message: (\w+)")
-_CLUSTER = re.compile(rf" \{{ cluster_id: {_STRING}, digest: ")
-_DIGEST = re.compile(r"(?: \{ digest: )?Digest \{ node_digests: \{")
+
+
+def _any_value(depth: int, excluded: str = ",") -> str:
+    """Return a pattern for a value with up to ``depth`` levels of brackets. It only has commas inside of those."""
+    nested = rf"|[(\[{{]{_any_value(depth - 1, excluded='')}[)\]}}]" if depth else ""
+    return rf'(?:"(?:[^"\\]|\\.)*"|[^"()\[\]{{}}{excluded}]{nested})*'
+
+
+# Any fields that we don't know, either in front of one that we do or at the end of a struct.
+_OTHERS = rf"(?:\w+: {_any_value(4)}, )*?"
+_END = rf"(?:, \w+: {_any_value(4)})* \}}"
+_ENVELOPE = re.compile(rf"ChitchatEnvelope \{{ {_OTHERS}version: V(\d+), {_OTHERS}message: (\w+)", re.DOTALL)
+_CLUSTER = re.compile(rf" \{{ {_OTHERS}cluster_id: {_STRING}", re.DOTALL)
+_DIGEST = re.compile(rf"(?:, | \{{ ){_OTHERS}digest: Digest \{{ {_OTHERS}node_digests: \{{", re.DOTALL)
 _ENTRY = re.compile(
-    rf"(?:, )?{_IDENTITY}: NodeDigest \{{ heartbeat: Heartbeat\((\d+)\), "
-    r"last_gc_version: (\d+), max_version: (\d+) \}",
+    rf"(?:, )?{_IDENTITY}: NodeDigest \{{ {_OTHERS}heartbeat: Heartbeat\((\d+)\), "
+    rf"{_OTHERS}last_gc_version: (\d+), {_OTHERS}max_version: (\d+){_END}",
     re.DOTALL,
 )
-_DELTA = re.compile(r"(?:, | \{ )delta: Delta \{ node_deltas: \[")
+_DIGEST_END = re.compile(rf"\}}{_END}", re.DOTALL)
+_DELTA = re.compile(rf"(?:, | \{{ ){_OTHERS}delta: Delta \{{ {_OTHERS}node_deltas: \[", re.DOTALL)
 _NODE = re.compile(
-    rf"(?:, )?NodeDelta \{{ chitchat_id: {_IDENTITY}, from_version_excluded: (\d+), last_gc_version: (\d+), "
-    r"key_values: \[",
+    rf"(?:, )?NodeDelta \{{ {_OTHERS}chitchat_id: {_IDENTITY}, {_OTHERS}from_version_excluded: (\d+), "
+    rf"{_OTHERS}last_gc_version: (\d+), {_OTHERS}key_values: \[",
     re.DOTALL,
 )
 _KEY_VALUE = re.compile(
-    rf"(?:, )?KeyValueMutation \{{ key: {_STRING}, value: {_STRING}, version: (\d+), status: (\w+) \}}", re.DOTALL
+    rf"(?:, )?KeyValueMutation \{{ {_OTHERS}key: {_STRING}, {_OTHERS}value: {_STRING}, {_OTHERS}version: (\d+), "
+    rf"{_OTHERS}status: (\w+){_END}",
+    re.DOTALL,
 )
-_NODE_END = re.compile(r"\], max_version: (\d+) \}")
-_DELTA_END = re.compile(r"\], serialized_len: \d+ \}")
+_NODE_END = re.compile(rf"\], {_OTHERS}max_version: (\d+){_END}", re.DOTALL)
+_DELTA_END = re.compile(rf"\]{_END}", re.DOTALL)
+_MESSAGE_END = re.compile(r"(?: \})?(?:, \w+: .*)?(?: \})+$", re.DOTALL)
 
 
 class _Scanner:
@@ -56,7 +74,8 @@ class _Scanner:
     def take(self, pattern: re.Pattern[str]) -> re.Match[str]:
         match = self.try_take(pattern)
         if not match:
-            raise ValueError(f"expected {pattern.pattern!r}, found {self.text[self.pos : self.pos + 60]!r}")
+            found = self.text[self.pos : self.pos + 60]
+            raise ValueError(f"expected {pattern.pattern!r}, found {found!r}: update tests/support/debug_text.py")
         return match
 
 
@@ -85,7 +104,7 @@ def parse(debug: str) -> dict[str, Any]:
         while entry := scanner.try_take(_ENTRY):
             *identity, heartbeat, last_gc_version, max_version = entry.groups()
             digest[_identity(*identity)] = (int(heartbeat), int(last_gc_version), int(max_version))
-        scanner.take(re.compile(r"\} \}"))
+        scanner.take(_DIGEST_END)
     if kind in ("SynAck", "Ack"):
         scanner.take(_DELTA)
         message["delta"] = delta = {}
@@ -97,7 +116,7 @@ def parse(debug: str) -> dict[str, Any]:
             max_version = scanner.take(_NODE_END)[1]
             delta[_identity(*identity)] = (int(last_gc_version), int(excluded), int(max_version), key_values)
         scanner.take(_DELTA_END)
-    scanner.take(re.compile(r"( \})+$|$"))
+    scanner.take(_MESSAGE_END)
     return message
 
 
@@ -120,14 +139,16 @@ def _delta_by_node(delta: Iterable[Mapping[str, Any]]) -> dict[Identity, Any]:
         elif item["op"] == "KeyValue":
             max_version = item["version"]
             keys.append((item["key"], item["value"], item["version"], item["status"]))
-        else:
+        elif item["op"] == "SetMaxVersion":
             max_version = item["max_version"]
+        else:
+            raise ValueError(f"teach _delta_by_node in tests/support/debug_text.py what {item['op']} does")
         sections[_identity_of(node)] = (node["last_gc_version"], node["from_version_excluded"], max_version, keys)
     return sections
 
 
 def to_debug_form(message: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert a message from our JSON form to the form that ``parse`` returns."""
+    """Convert a message from our JSON form to the form that ``parse`` returns. Raises ValueError."""
     result = {key: message[key] for key in ("version", "type", "cluster_id") if key in message}
     if "digest" in message:
         result["digest"] = _digest_by_node(message["digest"])

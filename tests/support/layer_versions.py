@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Lists the fields and the kinds of items that exist in a protocol version, and makes packets that have them all."""
 
+from itertools import product
+
 from scapy.fields import LEIntField, LELongField
 
 from scapy_chitchat.wire.conditions import inner, presence_bytes
@@ -24,17 +26,18 @@ def item_layers_in_version(field, version):
     return [layer for layer in field.layers if layer not in too_new]
 
 
-def filled(layer, version, ip="10.0.0.1"):
+def filled(layer, version, ip="10.0.0.1", number=7):
     """Return a packet with a value in each string and number. Its lists have each kind of item, with IPv4 and IPv6."""
     values = {}
     for field in fields_in_version(layer, version):
         if isinstance(field, ItemsField):
-            item_layers = item_layers_in_version(field, version)
-            values[field.name] = [filled(item, version, ip) for ip in ("10.0.0.1", "::1") for item in item_layers]
+            items = product(("10.0.0.1", "::1"), item_layers_in_version(field, version))
+            # The numbers increase from item to item, because the versions in a delta have to.
+            values[field.name] = [filled(item, version, ip, number) for number, (ip, item) in enumerate(items, 7)]
         elif isinstance(field, StringField):
             values[field.name] = "text"
         elif isinstance(field, (LEIntField, LELongField)):
-            values[field.name] = 7
+            values[field.name] = number
         elif field.name in presence_bytes(layer).values():
             values[field.name] = 1
         elif field.name == "ip":

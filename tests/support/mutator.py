@@ -26,9 +26,11 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.wire.conditions import inner
+from scapy_chitchat.wire.layers import MESSAGES
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
+from tests.support.layer_versions import filled
 
 NUMBERS = (0, 1, 2, 127, 128, 255, 256, 2**16 - 1, 2**32 - 1, 2**32, 2**53, 2**63 - 1, 2**63, 2**64 - 1)
 LENGTHS = (0, 1, 2, 3, 127, 255, 256, 16383, 16384, 16385, 32767, 32768, 65534, 65535)
@@ -66,6 +68,9 @@ def corpus() -> list[bytes]:
             ChitchatBadCluster(),
         )
     ]
+    # The messages above only have defaults in the fields that a later version adds, and none of its operations.
+    for version in (version for version in ProtocolVersion if version > ProtocolVersion.V1):
+        messages += [bytes(Chitchat(version=version) / filled(body, version)) for body in MESSAGES.values()]
     for path in sorted(PCAPS.glob("*.pcap*")):
         small = [captured.data for captured in read_messages(path) if len(captured.data) < 2000]
         messages += random.Random(0).sample(small, 40)

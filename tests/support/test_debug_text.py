@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -52,6 +53,17 @@ def test_parse_returns_the_delta_of_an_ack_by_node() -> None:
 
 def test_parse_returns_only_version_and_type_for_bad_cluster() -> None:
     assert parse("ChitchatEnvelope { version: V0, message: BadCluster }") == {"version": 0, "type": "BadCluster"}
+
+
+@pytest.mark.parametrize("value", ["None", "Some(5)", '"a, b"', "[n:1:127.0.0.1:7280]", "Some(Origin { zone: 1 })"])
+@pytest.mark.parametrize("text", [SYN, ACK], ids=["Syn", "Ack"])
+def test_parse_skips_a_new_field_anywhere_in_any_struct(text: str, value: str) -> None:
+    in_front = [(field.start(), f"new: {value}, ") for field in re.finditer(r"(?<=[{,] )[a-z_]+: ", text)]
+    at_the_end = [(end.start(), f", new: {value}") for end in re.finditer(r" \}(?! \]\")", text)]
+    assert len(in_front) > len(at_the_end) > 4
+    for at, field in in_front + at_the_end:
+        changed = text[:at] + field + text[at:]
+        assert parse(changed) == parse(text), changed
 
 
 @pytest.mark.parametrize(

@@ -32,6 +32,15 @@ impl Version {
             Version::Newest => "0.13.0",
         }
     }
+
+    /// The highest protocol version that this release speaks.
+    pub fn newest_protocol(self) -> u8 {
+        match self {
+            Version::V0_5 | Version::V0_7 | Version::V0_9 | Version::V0_10 | Version::V0_11 => 0,
+            Version::V0_12 => 1,
+            Version::Newest => 1,
+        }
+    }
 }
 
 impl FromStr for Version {

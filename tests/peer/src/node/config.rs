@@ -136,9 +136,8 @@ impl NodeConfig {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        let newest = if self.version >= Version::V0_12 { 1 } else { 0 };
         ensure!(
-            self.protocol <= newest,
+            self.protocol <= self.version.newest_protocol(),
             "chitchat {} does not speak protocol version {}",
             self.version,
             self.protocol

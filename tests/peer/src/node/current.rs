@@ -128,14 +128,12 @@ macro_rules! current_node {
     };
 }
 
-/// A node of a version whose configuration says which protocol version its Syns have.
-macro_rules! speaks_two {
-    ($name:ident, $chitchat:ident) => {
+/// A node of a release that can be told which protocol version to use for its Syns.
+/// List the versions in the order of their numbers, up to `Version::newest_protocol`.
+macro_rules! node_with_protocols {
+    ($name:ident, $chitchat:ident, [$($protocol:ident),+]) => {
         current_node!($name, $chitchat, protocol_version: |config: &NodeConfig| {
-            match config.protocol {
-                0 => $chitchat::ProtocolVersion::V0,
-                _ => $chitchat::ProtocolVersion::V1,
-            }
+            [$($chitchat::ProtocolVersion::$protocol),+][usize::from(config.protocol)]
         });
     };
 }
@@ -147,5 +145,5 @@ current_node!(V0_10, chitchat_0_10);
 #[cfg(feature = "all-versions")]
 current_node!(V0_11, chitchat_0_11);
 #[cfg(feature = "all-versions")]
-speaks_two!(V0_12, chitchat_0_12);
-speaks_two!(Newest, chitchat_newest);
+node_with_protocols!(V0_12, chitchat_0_12, [V0, V1]);
+node_with_protocols!(Newest, chitchat_newest, [V0, V1]);
