@@ -28,10 +28,10 @@ from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
 from tests.support.private_network import enter_private_network
-from tests.support.releases import NEWEST
+from tests.support.releases import NEWEST, V2_EXISTS
 from tests.support.udp import UdpReceiver
 
-NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL, "has already been applied to this checkout")
+NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL, "has already been applied to this checkout", V2_EXISTS)
 """If the reason for a skip contains one of these, installing something wouldn't help, so CI allows the skip."""
 
 _FORCE_COLOURS = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE")

@@ -29,6 +29,9 @@ PROTOCOL_TESTS = (
 )
 """The tests outside the core that a protocol change can break, because they depend on which fields and types exist."""
 
+REMINDER_TESTS = ("tests/diagnosis/test_declared_versions.py", "tests/export/test_declared_columns.py")
+"""The tests outside the core that are meant to fail after a protocol change, and say what is left to do by hand."""
+
 PROTOCOL = "protocol tests outside the core"
 
 PACKAGES = ("wire", "wireshark", "capture", PROTOCOL, "replay", "integration", "records", "util", "net")
@@ -60,7 +63,7 @@ def run_package(package: str, *, collect_only: bool) -> Result:
 
     with tempfile.TemporaryDirectory() as folder:
         report = Path(folder, "report.xml")
-        paths = PROTOCOL_TESTS if package == PROTOCOL else [f"tests/{package}"]
+        paths = [*PROTOCOL_TESTS, *REMINDER_TESTS] if package == PROTOCOL else [f"tests/{package}"]
         command = [sys.executable, "-m", "pytest", "-q", "-rfE", f"--junitxml={report}", *paths]
         if collect_only:
             command.append("--collect-only")

@@ -12,6 +12,7 @@ from scapy.packet import fuzz
 import scapy_chitchat
 from scapy_chitchat import Chitchat, ChitchatSynAck, DecodeError, ProbeError, decode, encode, findings, probe
 from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import answering_address
 from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of
@@ -68,6 +69,15 @@ def add_ttls(message, position):
 def add_wanted_keys(message, position):
     if isinstance(message, records.Syn):
         message = replace(message, wanted=(records.WantedKey("leader"), records.WantedKey(""))[: position % 3])
+    return encode_in_version_2(message, position)
+
+
+def add_identities(message, position):
+    if isinstance(message, records.Syn):
+        message = replace(message, node_id="sender", generation_id=position, gossip_advertise_addr="[::1]:7281")
+    if isinstance(message, records.Ack):
+        neighbors = (records.Neighbor("next-door", 1, "127.0.0.9:7280"), records.Neighbor("", 2, "[::1]:1"))
+        message = replace(message, neighbors=neighbors[: position % 3])
     return encode_in_version_2(message, position)
 
 
@@ -128,6 +138,10 @@ def error_codes(data):
     """Return the codes with which the fast decoder and the Scapy layers reject a message."""
     packet = Chitchat(data)
     return findings(data)[0].code, (packet.trouble or packet.payload.trouble).code
+
+
+def requested_syn(version):
+    return decode(requests.syn(version, "c")).as_dict()
 
 
 def star_imported_names():

@@ -13,10 +13,12 @@ import traceback
 
 import pytest
 
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from scapy_chitchat.wireshark.c import plugin
 from tests.support import ROOT
 from tests.support.commands import output_of
 from tests.support.project_copies import copy_environment, copy_project, run_python_in_copy
+from tests.support.releases import V2_EXISTS
 from tools.recipe import RECIPES, applied_names, apply_recipe, is_applied, read_files
 
 ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "docs", "pyproject.toml", "README.md")
@@ -25,12 +27,20 @@ ALWAYS_COPIED = ("scapy_chitchat", "tests", "tools", "pcaps", "docs", "pyproject
 def recipe_text(name):
     """Return the text of a recipe, or for "field" the test data that is written like one.
 
-    This skips the test if the recipe is listed in applied.txt, because the code may no longer resemble it.
+    This skips the test if the recipe is listed in applied.txt or is outdated. The code may no longer resemble it.
     """
     if name in applied_names():
         pytest.skip(f"{name}.diff has already been applied to this checkout")
     file_name = "field_in_every_version.txt" if name == "field" else f"{name}.diff"
-    return (RECIPES / file_name).read_text("utf-8")
+    text = (RECIPES / file_name).read_text("utf-8")
+    if is_outdated(text):
+        pytest.skip(V2_EXISTS)
+    return text
+
+
+def is_outdated(recipe):
+    """Return whether a recipe changes the wire format, and a real V2 may since have taken its lines and numbers."""
+    return max(ProtocolVersion) > ProtocolVersion.V1 and "--- scapy_chitchat/wire/layers.py" in recipe
 
 
 def is_in_checkout(recipe):

@@ -7,11 +7,12 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.recipe.patched_project import PatchedProject
 from tests.support.capture_files import write_datagrams
 from tests.support.commands import json_output_of
+from tests.support.releases import V2_EXISTS
 from tests.support.tsharks import Tshark, both_dissectors
 
 pytestmark = [
     pytest.mark.long,
-    pytest.mark.skipif(max(ProtocolVersion) > 1, reason="these tests declare a V2 of their own"),
+    pytest.mark.skipif(max(ProtocolVersion) > 1, reason=V2_EXISTS),
 ]
 
 CHANGES = """

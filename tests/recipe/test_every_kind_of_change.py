@@ -16,12 +16,13 @@ from tests.support.capture_files import write_datagrams, write_payloads
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import json_output_of, output_of
 from tests.support.dissecting import matching_frames
+from tests.support.releases import V2_EXISTS
 from tests.support.tsharks import Tshark, both_dissectors
 from tools.recipe import RECIPES
 
 pytestmark = [
     pytest.mark.long,
-    pytest.mark.skipif(max(ProtocolVersion) > 1, reason="the test data declares a V2 of its own"),
+    pytest.mark.skipif(max(ProtocolVersion) > 1, reason=V2_EXISTS),
 ]
 
 SYN, SYN_ACK, ACK = 0, 1, 2

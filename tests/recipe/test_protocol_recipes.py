@@ -17,6 +17,7 @@ from typing import NamedTuple
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp, read_messages
+from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.classes import Syn
 from tests.recipe import inside_copy
 from tests.recipe.patched_project import PatchedProject, recipe_text, skip_if_applied
@@ -48,6 +49,7 @@ FEATURES = {
     "operation": Feature(inside_copy.add_forget_ops, '"Forget"', 'chitchat.forget_op.key == "old"'),
     "optional-number": Feature(inside_copy.add_ttls, '"ttl":60', "chitchat.key_value_op.ttl == 60"),
     "list": Feature(inside_copy.add_wanted_keys, '"prefix":"leader"', 'chitchat.wanted_key.prefix == "leader"'),
+    "identities": Feature(inside_copy.add_identities, '"neighbors":[{', 'chitchat.neighbor.node_id == "next-door"'),
     "removed-number": Feature(
         inside_copy.encode_in_version_2,
         '"last_gc_version":0',
@@ -76,7 +78,9 @@ def project_after(tmp_path_factory):
 
         @cache
         def patch(recipe):
-            project = projects.enter_context(PatchedProject(tmp_path_factory.mktemp(recipe), recipe_text(recipe)))
+            folder = tmp_path_factory.mktemp(recipe)
+            project = PatchedProject(folder, recipe_text(recipe), also_copy=["dashboards", "examples"])
+            projects.enter_context(project)
             project.python("-m", "tools.regenerate", "codec")
             return project
 
@@ -172,7 +176,7 @@ def test_round_trip_and_truncation_tests_pass_with_the_new_feature(project):
     project.python("-m", "pytest", "-q", "tests/wire/test_truncation.py")
 
 
-@pytest.mark.parametrize("recipe", ["optional-number", "list", "removed-number", "status"])
+@pytest.mark.parametrize("recipe", ["optional-number", "list", "identities", "removed-number", "status"])
 def test_new_feature_does_not_change_the_fuzz_cases_of_an_existing_seed(project):
     generate = ("fuzz", "generate", "--seed", "3", "-c", "1000", "--json")
     assert project.output_of(*generate).splitlines() == output_of(*generate).splitlines()
@@ -356,6 +360,78 @@ def test_operation_adapted_to_carry_an_address_fails_tests_that_say_what_to_chan
 
     for function in ("named_nodes", "heard_nodes", "has_remote_address_before", "Rewriter.rewrite", "Aliases.record"):
         assert f"Handle ForgetOp.ip in {function}" in results
+
+
+# --- what the tests leave to the maintainer ---
+
+
+def failures_after(project, tests):
+    return project.python("-m", "pytest", "--tb=short", tests, exit_codes=(1,))
+
+
+def test_new_operation_fails_a_test_that_names_the_code_that_would_skip_it(project_after):
+    results = failures_after(project_after("operation"), "tests/replay/test_declared_operations.py")
+    for place in ("ForgetOp", "keys_of", "reached", "out_of_sequence", "checks.lua", "checks.c", "export/schema.py"):
+        assert place in results
+
+
+def test_new_version_fails_a_test_that_names_the_places_that_blame_v1(project_after):
+    results = failures_after(project_after("version"), "tests/diagnosis/test_declared_versions.py")
+    for place in ("link_wording.py", "loss_accounting.py", "dashboards/alerts.yml"):
+        assert place in results
+
+
+def test_new_field_fails_a_test_that_asks_for_an_export_column(project_after):
+    results = failures_after(project_after("optional-number"), "tests/export/test_declared_columns.py")
+    assert "export leaves out KeyValueOp.ttl" in results
+
+
+def test_identities_only_fail_the_address_tests_for_what_is_left_to_do_by_hand(project_after):
+    results = failures_after(project_after("identities"), ADDRESS_TESTS)
+    assert set(re.findall(r"(?m)^E .*Handle (\S+ in [\w.]+)", results)) == {
+        "ChitchatSyn.ip in syn",
+        "Neighbor.ip in named_nodes",
+        "Neighbor.ip in heard_nodes",
+        "Neighbor.ip in _undecoded_may_lead_elsewhere",
+        "Neighbor.ip in Rewriter.rewrite",
+        "Neighbor.ip in with_ids",
+    }
+
+
+# --- identities ---
+
+
+def test_identity_that_is_not_set_is_encoded_as_its_default(project_after):
+    syn = project_after("identities").call(inside_copy.requested_syn, version=2)
+    assert (syn["node_id"], syn["generation_id"], syn["gossip_advertise_addr"]) == ("", 0, "127.0.0.1:7280")
+
+
+def test_new_versions_strategy_varies_identities_and_keeps_them_on_loopback(project_after, tmp_path):
+    project, cases = project_after("identities"), tmp_path / "cases.pcapng"
+    project.output_of("fuzz", "generate", "--strategy", "new-versions", "-c", "200", "-w", cases)
+    messages = project.call(json_output_of, "read", cases)
+    senders = [message for message in messages if message["type"] == "Syn"]
+    neighbors = [node for message in messages for node in message.get("neighbors", ())]
+    for nodes in senders, neighbors:
+        addresses = {node["gossip_advertise_addr"] for node in nodes}
+        assert len(addresses) > 1
+        assert all(map(stays_here, addresses))
+
+
+def test_decoders_agree_on_identities(project_after):
+    tests = "tests/wireshark/test_declared_versions.py"
+    assert " passed" in project_after("identities").python("-m", "pytest", "-q", "-m", "not second_plugin", tests)
+
+
+GAPS = {"operation": "Forget = 3", "message-type": "Leave = 4", "status": "Revoked = 3"}
+
+
+@pytest.mark.parametrize("name", GAPS)
+def test_new_number_may_leave_a_gap(tmp_path, name):
+    project = PatchedProject(tmp_path, recipe_text(name).replace(GAPS[name], GAPS[name] + "0"))
+    project.python("-m", "tools.regenerate", "codec")
+    tests = "tests/wire/test_truncation.py", "tests/wireshark/test_declared_versions.py"
+    assert " passed" in project.python("-m", "pytest", "-q", "-m", "not second_plugin", *tests)
 
 
 # --- a new protocol version ---

@@ -4,9 +4,11 @@
 The other files in this folder check that the patched project then works, which takes several seconds per recipe.
 """
 
+from itertools import filterfalse
+
 import pytest
 
-from tests.recipe.patched_project import is_in_checkout, recipe_text
+from tests.recipe.patched_project import is_in_checkout, is_outdated, recipe_text
 from tests.recipe.tutorial import Command, Edit, tutorial_steps
 from tests.support import ROOT
 from tools.recipe import RECIPES, RecipeError, applied_names, apply_recipe, is_applied, patched, read_files
@@ -31,7 +33,8 @@ def test_recipe_applies_to_the_current_code(name):
 @pytest.mark.parametrize("first_name", RECIPE_NAMES)
 def test_every_other_recipe_still_applies_after_a_recipe(first_name):
     first = recipe_text(first_name)
-    for second in (recipe_text(name) for name in RECIPE_NAMES if name not in (first_name, *applied_names())):
+    others = [RECIPES / f"{name}.diff" for name in RECIPE_NAMES if name not in (first_name, *applied_names())]
+    for second in filterfalse(is_outdated, (path.read_text("utf-8") for path in others)):
         files = read_files(ROOT, first) | read_files(ROOT, second)
 
         files = with_recipe(with_recipe(files, first), second)

@@ -5,17 +5,19 @@ The cases come from the layers, so an AddressField in a new message type, operat
 Nothing here is sent over the network.
 """
 
+import random
 import runpy
 from typing import NamedTuple
 
 import pytest
-from scapy.packet import Raw
+from scapy.packet import Raw, fuzz
 
 from scapy_chitchat import Chitchat, decode, encode, read_messages
-from scapy_chitchat.node.requests import try_decode
+from scapy_chitchat.fuzz.strategies.variation import on_loopback
+from scapy_chitchat.node.requests import empty_syn_ack, syn, try_decode
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere, remote_addresses
 from scapy_chitchat.wire.fields import AddressField
-from scapy_chitchat.wire.layers import MESSAGES
+from scapy_chitchat.wire.layers import MESSAGES, ChitchatSyn, ChitchatSynAck, NodeOp
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.protocol import ProtocolVersion, first_version
 from tests.support import ROOT
@@ -26,13 +28,19 @@ from tests.support.replaying import write_messages
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 GUARD_FILE = "scapy_chitchat/replay/remote_addresses.py"
 
+HARMLESS_IN_A_PROBE: set[str] = set()
+"""The addresses in a request that nodes neither store nor contact, such as "ChitchatSyn.ip"."""
+
 
 def address_fields(layer, version):
     return [field.name for field in fields_in_version(layer, version) if isinstance(field, AddressField)]
 
 
 def local_packet(layer, version):
-    return layer(**dict.fromkeys(address_fields(layer, version), LOCAL))
+    packet = layer(**dict.fromkeys(address_fields(layer, version), LOCAL))
+    if "delta" in packet.fieldtype:  # an empty one can't be too large to decode
+        packet.delta = [local_packet(NodeOp, version)]
+    return packet
 
 
 class Place(NamedTuple):
@@ -46,7 +54,7 @@ class Place(NamedTuple):
     field: str
 
     def __str__(self):
-        return f"{self.version.name} {self.body.__name__} {self.layer.__name__}.{self.field}"
+        return f"{self.version.name} {self.body.__name__} {self.name}"
 
     def message(self, ip, *later_items):
         """Return the bytes of a message that has ``ip`` in this place, and loopback addresses everywhere else."""
@@ -62,8 +70,12 @@ class Place(NamedTuple):
         body.setfieldval(self.list_field.name, items)
         return bytes(header / body)
 
+    @property
+    def name(self):
+        return f"{self.layer.__name__}.{self.field}"
+
     def advice(self, function, file):
-        return f"Handle {self.layer.__name__}.{self.field} in {function}() in {file}."
+        return f"Handle {self.name} in {function}() in {file}."
 
 
 def places_in(body, version):
@@ -110,6 +122,13 @@ def test_fuzzer_only_holds_back_a_remote_address(place):
     assert names_elsewhere(place.message(REMOTE)), place.advice("heard_nodes", GUARD_FILE)
 
 
+@every_place
+def test_fuzzer_passes_a_local_message_wherever_it_is_cut_off(place):
+    local = place.message(LOCAL)
+    for size in range(len(local)):
+        assert not names_elsewhere(local[:size]), place.advice("has_remote_address_before", GUARD_FILE)
+
+
 @every_place_in_a_delta
 def test_replay_holds_back_a_remote_address_before_an_invalid_operation(place, tmp_path):
     local, remote = (place.message(ip, Raw(b"\xff")) for ip in (LOCAL, REMOTE))
@@ -117,8 +136,8 @@ def test_replay_holds_back_a_remote_address_before_an_invalid_operation(place, t
     assert passed_by_replay(tmp_path, [local, remote]) == [local], place.advice("has_remote_address_before", GUARD_FILE)
 
 
-@every_place_in_a_delta
-def test_fuzzer_holds_back_a_remote_address_in_a_delta_that_is_too_large_to_decode(place, monkeypatch):
+@pytest.mark.parametrize("place", [place for place in PLACES if hasattr(place.body, "delta")], ids=str)
+def test_fuzzer_holds_back_a_remote_address_in_or_beside_a_delta_that_is_too_large_to_decode(place, monkeypatch):
     monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", 1)
     remote = place.message(REMOTE)
     assert try_decode(remote, limit=1) is None
@@ -133,6 +152,44 @@ def test_to_loopback_replaces_a_remote_address(place, tmp_path):
     rewritten = [captured.message for captured in read_messages(output)]
     advice = place.advice("Rewriter.rewrite", "scapy_chitchat/replay/rewrite.py")
     assert rewritten == [decode(place.message("127.1.0.1"))], advice
+
+
+@every_place
+def test_fuzzer_moves_a_captured_address_to_loopback(place):
+    (moved,) = on_loopback([place.message(REMOTE)], LOCAL)
+    assert REMOTE not in repr(decode(moved)), place.advice("with_ids", "scapy_chitchat/records/sections.py")
+
+
+@every_place
+def test_scapy_fuzz_only_draws_loopback_addresses(place):
+    random.seed(1)
+    fuzzed = Chitchat(version=place.version) / fuzz(place.body())
+    bodies = [next(iter(fuzzed)).payload for _ in range(30)]
+    parts = (
+        [item for body in bodies for item in body.getfieldval(place.list_field.name)] if place.list_field else bodies
+    )
+
+    drawn = {part.getfieldval(place.field) for part in parts if type(part) is place.layer}
+
+    assert drawn
+    remote = [ip for ip in drawn if not str(ip).startswith("127.") and ip != "::1"]
+    assert remote == [], place.advice("_plausible_item() and _odd_item_like", "scapy_chitchat/wire/fuzzing.py")
+
+
+def test_requests_of_a_probe_do_not_claim_a_made_up_address():
+    """An address that isn't set is encoded as its field's default, and another node may well be listening there."""
+    for place in PLACES:
+        if place.list_field or place.name in HARMLESS_IN_A_PROBE or place.body not in (ChitchatSyn, ChitchatSynAck):
+            continue
+        function = syn if place.body is ChitchatSyn else empty_syn_ack
+        body = Chitchat(syn(place.version, "c") if function is syn else empty_syn_ack(place.version)).payload
+        field = body.fieldtype[place.field]
+        claimed = body.getfieldval(field.name), body.getfieldval(field.port)
+        assert claimed != (field.default, body.fieldtype[field.port].default), (
+            place.advice(function.__name__, "scapy_chitchat/node/requests.py")
+            + " Otherwise, `probe` and `replay` claim to be at {}:{}.".format(*claimed)
+            + " If nodes don't use that address, add it to HARMLESS_IN_A_PROBE in this file instead."
+        )
 
 
 @pytest.fixture(scope="module")

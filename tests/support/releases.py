@@ -23,3 +23,6 @@ RELEASES_WITH_V1 = _releases_since(_OLDEST_WITH_V1)
 NEWEST = RELEASES[-1]
 NEWEST_CRATE = "chitchat-{}.{}.{}".format(*_versions[-1])
 """The folder that the newest release's panics are reported in, such as ``chitchat-0.9.0``."""
+
+V2_EXISTS = "this adds an example to the format as it was before V2, but the checkout now has a real V2"
+"""The reason for skipping such a test, which CI accepts."""
