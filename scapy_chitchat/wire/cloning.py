@@ -38,7 +38,7 @@ def complete_copy(original: WirePacket, copy: WirePacket) -> None:
     copy.guards = original.guards
     keep_partial_size(original, copy)
 
-    if copy.packetfields or versioned_fields(type(copy)):
+    if copy.packetfields or versioned_fields(type(copy)) or ("ip" in copy.fieldtype and not copy._is_item):
         copy.default_fields = FuzzableDefaults(copy)
         adopt_all(copy)
 

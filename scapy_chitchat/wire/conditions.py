@@ -61,7 +61,7 @@ class OnlyIf:
     equals: int
     assumed: int = 0
 
-    # The other conditions only differ in these two flags.
+    # Unless, Since and Before only differ in these two flags.
     is_minimum: ClassVar[bool] = False
     is_negated: ClassVar[bool] = False
 
@@ -71,7 +71,7 @@ class OnlyIf:
             value = self.assumed
         if self.is_minimum:
             is_high_enough = not isinstance(value, int) or value >= self.equals  # a random version is a future one
-            return is_high_enough != self.is_negated
+            return not is_high_enough if self.is_negated else is_high_enough
         return bool(value == self.equals) != self.is_negated
 
     def __call__(self, pkt: Packet) -> bool:

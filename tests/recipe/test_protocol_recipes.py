@@ -388,7 +388,7 @@ def test_new_field_fails_a_test_that_asks_for_an_export_column(project_after):
 
 def test_identities_only_fail_the_address_tests_for_what_is_left_to_do_by_hand(project_after):
     results = failures_after(project_after("identities"), ADDRESS_TESTS)
-    assert set(re.findall(r"(?m)^E .*Handle (\S+ in [\w.]+)", results)) == {
+    assert set(re.findall(r"Handle (\w+\.ip in [\w.]+)", results)) == {
         "ChitchatSyn.ip in syn",
         "Neighbor.ip in named_nodes",
         "Neighbor.ip in heard_nodes",
@@ -396,6 +396,27 @@ def test_identities_only_fail_the_address_tests_for_what_is_left_to_do_by_hand(p
         "Neighbor.ip in Rewriter.rewrite",
         "Neighbor.ip in with_ids",
     }
+
+
+IDENTITY_IN_FORGET_OP = """\
+--- scapy_chitchat/wire/layers.py
+@@
++        *CHITCHAT_ID,
+     ]
+     field_docs = {"key": "The key."}
+--- scapy_chitchat/records/classes.py
+@@
+     key: str
++    gossip_advertise_addr: str = "127.0.0.1:7280"
+     node_id: str | None = None
+"""
+
+
+def test_operation_with_an_identity_fails_a_test_that_names_the_code_that_would_overwrite_it(tmp_path):
+    project = PatchedProject(tmp_path, recipe_text("operation"), also_copy=["examples"])
+    apply_recipe(project.folder, IDENTITY_IN_FORGET_OP)
+    project.python("-m", "tools.regenerate", "codec")
+    assert "Handle ForgetOp.ip in Section.about" in failures_after(project, ADDRESS_TESTS)
 
 
 # --- identities ---

@@ -5,6 +5,7 @@ The cases come from the layers, so an AddressField in a new message type, operat
 Nothing here is sent over the network.
 """
 
+import ast
 import random
 import runpy
 from typing import NamedTuple
@@ -14,22 +15,26 @@ from scapy.packet import Raw, fuzz
 
 from scapy_chitchat import Chitchat, decode, encode, read_messages
 from scapy_chitchat.fuzz.strategies.variation import on_loopback
-from scapy_chitchat.node.requests import empty_syn_ack, syn, try_decode
+from scapy_chitchat.net.targets import stays_here
+from scapy_chitchat.node.requests import try_decode
+from scapy_chitchat.records.codec import item_bytes
+from scapy_chitchat.records.sections import with_ids
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere, remote_addresses
 from scapy_chitchat.wire.fields import AddressField
-from scapy_chitchat.wire.layers import MESSAGES, ChitchatSyn, ChitchatSynAck, NodeOp
+from scapy_chitchat.wire.layers import MESSAGES, TYPE_NAMES, NodeOp
 from scapy_chitchat.wire.lists import ItemsField
-from scapy_chitchat.wire.protocol import ProtocolVersion, first_version
+from scapy_chitchat.wire.protocol import MessageType, ProtocolVersion, first_version
 from tests.support import ROOT
 from tests.support.commands import output_of
 from tests.support.layer_versions import fields_in_version, item_layers_in_version
 from tests.support.replaying import write_messages
+from tests.support.sources import PACKAGE, definitions
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 GUARD_FILE = "scapy_chitchat/replay/remote_addresses.py"
 
-HARMLESS_IN_A_PROBE: set[str] = set()
-"""The addresses in a request that nodes neither store nor contact, such as "ChitchatSyn.ip"."""
+NEVER_MADE_UP = {"NodeDigest.ip", "NodeOp.ip"}
+"""The addresses that our own messages always set, or whose default does no harm."""
 
 
 def address_fields(layer, version):
@@ -165,31 +170,53 @@ def test_scapy_fuzz_only_draws_loopback_addresses(place):
     random.seed(1)
     fuzzed = Chitchat(version=place.version) / fuzz(place.body())
     bodies = [next(iter(fuzzed)).payload for _ in range(30)]
-    parts = (
-        [item for body in bodies for item in body.getfieldval(place.list_field.name)] if place.list_field else bodies
-    )
+    parts = bodies
+    if place.list_field:
+        parts = [item for body in bodies for item in body.getfieldval(place.list_field.name)]
 
     drawn = {part.getfieldval(place.field) for part in parts if type(part) is place.layer}
 
     assert drawn
     remote = [ip for ip in drawn if not str(ip).startswith("127.") and ip != "::1"]
-    assert remote == [], place.advice("_plausible_item() and _odd_item_like", "scapy_chitchat/wire/fuzzing.py")
+    function = "_plausible_item() and _odd_item_like" if place.list_field else "_keep_addresses_on_loopback"
+    assert remote == [], place.advice(function, "scapy_chitchat/wire/fuzzing.py")
 
 
-def test_requests_of_a_probe_do_not_claim_a_made_up_address():
-    """An address that isn't set is encoded as its field's default, and another node may well be listening there."""
-    for place in PLACES:
-        if place.list_field or place.name in HARMLESS_IN_A_PROBE or place.body not in (ChitchatSyn, ChitchatSynAck):
-            continue
-        function = syn if place.body is ChitchatSyn else empty_syn_ack
-        body = Chitchat(syn(place.version, "c") if function is syn else empty_syn_ack(place.version)).payload
-        field = body.fieldtype[place.field]
-        claimed = body.getfieldval(field.name), body.getfieldval(field.port)
-        assert claimed != (field.default, body.fieldtype[field.port].default), (
-            place.advice(function.__name__, "scapy_chitchat/node/requests.py")
-            + " Otherwise, `probe` and `replay` claim to be at {}:{}.".format(*claimed)
-            + " If nodes don't use that address, add it to HARMLESS_IN_A_PROBE in this file instead."
+def test_renaming_a_node_leaves_an_operation_about_another_node_alone():
+    for place in DELTA_PLACES:
+        if place.layer is not NodeOp:
+            message = decode(place.message(REMOTE))
+            renamed = with_ids(
+                message, lambda node: node._replace(node_id="new") if stays_here(node.gossip_advertise_addr) else node
+            )
+            advice = place.advice("Section.about", "scapy_chitchat/records/sections.py")
+            assert item_bytes(renamed.delta[-1], place.version) == item_bytes(message.delta[-1], place.version), advice
+
+
+def builders_of(layer):
+    """Yield the functions that create a layer's record for `probe`, `replay` or the simulated node to send."""
+    record = TYPE_NAMES.get(layer, layer.__name__)
+    for path in sorted([*PACKAGE.glob("node/*.py"), *PACKAGE.glob("replay/*.py")]):
+        for name, definition in definitions(ast.parse(path.read_text("utf-8")).body):
+            calls = (node for node in ast.walk(definition) if isinstance(node, ast.Call))
+            only_validates = name == "_checked_rewriting"
+            if any(ast.unparse(call.func) == record for call in calls) and not only_validates:
+                yield f"{name}() in {path.relative_to(ROOT).as_posix()}"
+
+
+def test_builders_of_a_syn_include_the_request_of_a_probe():
+    assert "syn() in scapy_chitchat/node/requests.py" in builders_of(MESSAGES[MessageType.Syn])
+
+
+def test_messages_that_we_build_do_not_claim_a_made_up_address():
+    layers = {place.name: place.layer for place in PLACES if place.name not in NEVER_MADE_UP}
+    lines = [f"Handle {name} in {builder}." for name, layer in layers.items() for builder in builders_of(layer)]
+    if lines:
+        advice = (
+            "An address that isn't set is sent as its field's default, where another node may well be listening. Once "
+            "you have set it in those places, or know that nodes don't use it, add it to NEVER_MADE_UP in this file."
         )
+        pytest.fail("\n".join([*lines, advice]), pytrace=False)
 
 
 @pytest.fixture(scope="module")
@@ -207,4 +234,4 @@ def test_anonymizer_replaces_an_address_with_its_alias(place, ip, anonymizer):
     advice = place.advice("Aliases.record", "examples/anonymize.py")
     assert ip not in repr(anonymized), advice
     assert aliases.ip(ip) in repr(anonymized), advice
-    assert decode(encode(anonymized)) == anonymized
+    assert decode(encode(anonymized)) == anonymized  # this fails if any other address is treated as a plain string

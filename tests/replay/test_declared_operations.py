@@ -13,10 +13,10 @@ import pytest
 
 from scapy_chitchat.wire.protocol import DeltaOpTag
 from scapy_chitchat.wireshark.model.names import snake_case
-from tests.support.sources import PACKAGE
+from tests.support.sources import PACKAGE, definitions
 
 UNAFFECTED: dict[str, set[str]] = {}
-"""The places that are right to skip an operation, such as ``{"Forget": {"reached in records/sections.py"}}``."""
+"""The places that can safely ignore an operation, such as ``{"Forget": {"reached in records/sections.py"}}``."""
 
 KNOWN_CHANGES = ("KeyValue", "SetMaxVersion")
 NEW_OPERATIONS = sorted(DeltaOpTag.__members__.keys() - {"Node", *KNOWN_CHANGES})
@@ -43,6 +43,7 @@ HINTS = {
     "delta_remarks in records/checks.py": "the warnings about a delta, which have to match those in Wireshark",
     "out_of_sequence in records/codec.py": "the order of versions that a node insists on",
     "_strings in records/growth.py": "its strings, which count toward a message's growth",
+    "Change in records/sections.py": "the type of an operation within a section",
     "keys_of in records/sections.py": "if it changes a key, return a KeyValueOp that has the same effect",
     "reached in records/sections.py": "the version that a node has after it",
     "carries in wire/layers.py": "the number of keys in Scapy's summary",
@@ -55,19 +56,6 @@ HINTS = {
     "wireshark/lua/statistics.lua": "the tables of keys",
     "wireshark/profile.py": "the column of keys",
 }
-
-
-def definitions(body):
-    """Yield the name and the syntax tree of each function, method and module-level variable."""
-    for node in body:
-        if isinstance(node, ast.ClassDef):
-            yield from definitions(method for method in node.body if isinstance(method, ast.FunctionDef))
-        elif isinstance(node, ast.FunctionDef):
-            yield node.name, node
-        elif isinstance(node, ast.Assign):
-            yield ast.unparse(node.targets[0]), node
-        elif isinstance(node, ast.AnnAssign):
-            yield ast.unparse(node.target), node
 
 
 def operations_in(node):
@@ -126,5 +114,5 @@ def test_handwritten_code_handles_each_new_operation():
         if places := places_that_skip(operation):
             lines += [f"Handle {operation}Op in these places in scapy_chitchat/:", *map(describe, places)]
     if lines:
-        advice = "If a place is right to skip it, add the place to UNAFFECTED in this file."
+        advice = "If a place can safely ignore it, add the place to UNAFFECTED in this file."
         pytest.fail("\n".join([*lines, advice]), pytrace=False)

@@ -65,3 +65,16 @@ def _imports_in(statements: Iterable[ast.AST], package: tuple[str, ...], is_top_
         else:  # Unlike ast.walk, this skips expressions. They are most of the tree, and can't contain an import.
             for block in ("body", "orelse", "handlers", "finalbody", "cases"):
                 yield from _imports_in(getattr(statement, block, ()), package, is_top_level=False)
+
+
+def definitions(body: Iterable[ast.stmt]) -> Iterator[tuple[str, ast.stmt]]:
+    """Yield the name and the syntax tree of each function, method and module-level variable."""
+    for node in body:
+        if isinstance(node, ast.ClassDef):
+            yield from definitions(method for method in node.body if isinstance(method, ast.FunctionDef))
+        elif isinstance(node, ast.FunctionDef):
+            yield node.name, node
+        elif isinstance(node, ast.Assign):
+            yield ast.unparse(node.targets[0]), node
+        elif isinstance(node, ast.AnnAssign):
+            yield ast.unparse(node.target), node

@@ -154,7 +154,8 @@ def _check_released_fields(layer: Any, released: dict[str, type]) -> None:
             if place not in REMOVABLE:
                 raise UnsupportedError(
                     f"{place} is missing in protocol version {protocols[0]}, but the checks and the diagnosis need "
-                    "it: update the code that reads it, and then add it to REMOVABLE in tools/codec/checks.py"
+                    f"it: update the code that `git grep -w {name} scapy_chitchat` finds, and then add it to REMOVABLE "
+                    "in tools/codec/checks.py"
                 )
 
 
