@@ -37,6 +37,7 @@ from tests.support.debug_text import CODES_BY_CRATE_ERROR
 from tests.support.mutator import Mutator
 from tests.support.peers import NoPeer, Oracle, peer_program
 from tests.support.releases import NEWEST
+from tests.support.verdicts import codes_that_a_node_may_report
 
 BATCH_SIZE = 2000
 MAX_DIFFERENCES_SHOWN = 20
@@ -149,7 +150,9 @@ class CrateComparer:
     ) -> None:
         if answer["ok"]:
             tally.add_difference(f"{version} accepts a message that we reject", data, ours, answer["debug"])
-        elif not matches_crate_error(ours.code, answer.get("error") or answer.get("panic") or ""):
+            return
+        crate_error = answer.get("error") or answer.get("panic") or ""
+        if not any(matches_crate_error(code, crate_error) for code in codes_that_a_node_may_report(ours)):
             tally.add_difference(f"{version} reports a different error", data, ours, answer)
 
     def _compare_values(self, version: str, data: bytes, ours: Decoded, answer: dict[str, Any], tally: Tally) -> None:

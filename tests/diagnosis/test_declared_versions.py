@@ -18,6 +18,7 @@ BLAMING_V1 = [
     ("scapy_chitchat/analysis/conditions/faults.py", "ignores V1"),
     ("scapy_chitchat/export/schema.py", "protocol V1 may be the reason"),
     ("scapy_chitchat/node/probe.py", "those older than 0.12 only support V0"),
+    ("scapy_chitchat/node/probe.py", "nodes older than 0.12 only support V0, and a node"),
     ("scapy_chitchat/replay/summary.py", "if it is older than 0.12, add --protocol 0"),
     ("dashboards/alerts.yml", "cannot read protocol V1"),
     ("docs/reference/diagnosis.md", "ignores the V1 Syns"),
@@ -27,8 +28,9 @@ BLAMING_V1 = [
 ADVICE = """\
 A node may now answer V1 but ignore a later version, and these places would still blame V1:
 {places}
-Make each of them right for any version. If its text has to stay, remove it from BLAMING_V1 in this file instead. Users
-may have pickled the cluster engine, so don't rename or remove its fields, and give a new one a default."""
+Make each of them right for any version: record the version of each Syn with its outcome, and name the version that a
+node ignores. If a place's text has to stay, remove it from BLAMING_V1 in this file instead.
+Users may have pickled the cluster engine, so don't rename or remove its fields, and give a new one a default."""
 
 
 def test_ignored_syns_are_only_blamed_on_v1_while_it_is_the_newest_version():

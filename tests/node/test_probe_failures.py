@@ -13,7 +13,6 @@ from scapy_chitchat import Member, Membership, encode, probe
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.node.probe import NoAnswerError, NotChitchatError, ProbeError
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SynAck
-from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support.packets import EMPTY_ACK
 from tests.support.peers import free_port
 from tests.support.replaying import ack_with_keys, member_entry
@@ -74,8 +73,7 @@ def test_probe_retries_an_unanswered_syn(probe_fake_node):
 
 
 def test_silent_node_raises_no_answer_error_with_what_was_tried(udp_receiver):
-    *_, previous, newest = ProtocolVersion
-    with pytest.raises(NoAnswerError, match=f"to 2 Syns in {previous.name} or {newest.name}"):
+    with pytest.raises(NoAnswerError, match="to 2 Syns in V0 or V1"):
         probe(udp_receiver.endpoint, "c", timeout=0.01, tries=2)
 
 

@@ -12,7 +12,7 @@ from scapy_chitchat import decode, findings
 from tests.records.samples import decode_error, finding_codes
 from tests.support.debug_text import CODES_BY_CRATE_ERROR, parse, to_debug_form
 from tests.support.releases import NEWEST
-from tests.support.verdicts import comparable
+from tests.support.verdicts import codes_that_a_node_may_report, comparable
 
 
 def codes_for(node_error):
@@ -40,6 +40,6 @@ def test_messages_that_a_node_dropped_raise_the_equivalent_error(verdicts):
     assert len(dropped) > 1000
     for verdict in dropped:
         data = bytes.fromhex(verdict["hex"])
-        code = decode_error(data).code
-        assert code in codes_for(verdict[f"{NEWEST}_error"]), verdict
-        assert finding_codes(data) == [code], verdict
+        error = decode_error(data)
+        assert codes_that_a_node_may_report(error) & codes_for(verdict[f"{NEWEST}_error"]), verdict
+        assert finding_codes(data) == [error.code], verdict

@@ -32,6 +32,7 @@ from tests.support.sources import PACKAGE, definitions
 
 REMOTE, LOCAL = "192.0.2.7", "127.0.0.1"
 GUARD_FILE = "scapy_chitchat/replay/remote_addresses.py"
+SHORTCUT_ADVICE = " It takes a shortcut unless the message is in WITH_OWN_ADDRESS, in scapy_chitchat/records/codec.py."
 
 NEVER_MADE_UP = {"NodeDigest.ip", "NodeOp.ip"}
 """The addresses that our own messages always set, or whose default does no harm."""
@@ -124,7 +125,7 @@ def test_replay_only_holds_back_a_remote_address(place, tmp_path):
 @every_place
 def test_fuzzer_only_holds_back_a_remote_address(place):
     assert not names_elsewhere(place.message(LOCAL))
-    assert names_elsewhere(place.message(REMOTE)), place.advice("heard_nodes", GUARD_FILE)
+    assert names_elsewhere(place.message(REMOTE)), place.advice("heard_nodes", GUARD_FILE) + SHORTCUT_ADVICE
 
 
 @every_place
@@ -146,7 +147,7 @@ def test_fuzzer_holds_back_a_remote_address_in_or_beside_a_delta_that_is_too_lar
     monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", 1)
     remote = place.message(REMOTE)
     assert try_decode(remote, limit=1) is None
-    assert names_elsewhere(remote), place.advice("_undecoded_may_lead_elsewhere", GUARD_FILE)
+    assert names_elsewhere(remote), place.advice("_undecoded_may_lead_elsewhere", GUARD_FILE) + SHORTCUT_ADVICE
 
 
 @every_place
@@ -213,8 +214,9 @@ def test_messages_that_we_build_do_not_claim_a_made_up_address():
     lines = [f"Handle {name} in {builder}." for name, layer in layers.items() for builder in builders_of(layer)]
     if lines:
         advice = (
-            "An address that isn't set is sent as its field's default, where another node may well be listening. Once "
-            "you have set it in those places, or know that nodes don't use it, add it to NEVER_MADE_UP in this file."
+            "An address that isn't set is sent as its field's default, where another node may well be listening. That "
+            "also happens when `replay --protocol` converts an older message. Once you have set it in those places, "
+            "or know that nodes don't use it, add it to NEVER_MADE_UP in this file."
         )
         pytest.fail("\n".join([*lines, advice]), pytrace=False)
 

@@ -22,13 +22,15 @@ KNOWN_CHANGES = ("KeyValue", "SetMaxVersion")
 NEW_OPERATIONS = sorted(DeltaOpTag.__members__.keys() - {"Node", *KNOWN_CHANGES})
 
 NEVER_AFFECTED = {
-    # These only list the operations, and `regenerate` or another test notices if one is missing.
+    # These only list the operations, and `regenerate`, mypy or the C compiler notices if one is missing.
     "__init__.py",
     "records/classes.py",
     "records/generated.py",
     "wire/generated.py",
     "__all__ in wire/layers.py",
     "DELTA in wire/layers.py",
+    "Change in records/sections.py",
+    "wireshark/c/protocol.c",
     # These only deal with the two known operations on purpose.
     "fuzz/strategies/malformed.py",
     "OPERATION_SIZE in fuzz/oracles/amplification.py",
@@ -36,6 +38,9 @@ NEVER_AFFECTED = {
 }
 
 HINTS = {
+    "selected_key_values in analysis/message_filters.py": "`read --status`, which looks at the operation's JSON",
+    "_key_value_line in cli/printing/message_formats.py": "the line that `read --key` prints",
+    "_intern_operations in export/partition.py": "its row, so that a query by status or value finds it",
     "_contents in cli/printing/message_formats.py": "the number of keys in the summary of `read`",
     "_OPERATIONS in export/schema.py": "the descriptions of the columns that have the names of its fields",
     "NUMBERED in fuzz/strategies/variation.py": "its fields that hold a version",
@@ -43,15 +48,13 @@ HINTS = {
     "delta_remarks in records/checks.py": "the warnings about a delta, which have to match those in Wireshark",
     "out_of_sequence in records/codec.py": "the order of versions that a node insists on",
     "_strings in records/growth.py": "its strings, which count toward a message's growth",
-    "Change in records/sections.py": "the type of an operation within a section",
     "keys_of in records/sections.py": "if it changes a key, return a KeyValueOp that has the same effect",
     "reached in records/sections.py": "the version that a node has after it",
     "carries in wire/layers.py": "the number of keys in Scapy's summary",
     "self_build in wire/layers.py": "the warning about versions that a user forgot to set",
     "CHECKS in wireshark/dissector.py": "the arguments of its check in checks.lua",
-    "wireshark/c/checks.c": "a case in check_item",
-    "wireshark/c/protocol.c": "a short name for its struct",
-    "wireshark/filters.py": "the filter for changes",
+    "wireshark/c/checks.c": "a case in check_item; its struct gets a short name in protocol.c",
+    "wireshark/filters.py": "every filter that has key_value_op in it",
     "wireshark/lua/checks.lua": "a function like check_key_value_op, which the module has to export",
     "wireshark/lua/statistics.lua": "the tables of keys",
     "wireshark/profile.py": "the column of keys",
@@ -73,14 +76,22 @@ def operations_in(node):
             yield from operations_in(child)
 
 
+def reads_a_key_value_in_json(definition):
+    """Return whether some code looks up a key, and tests whether a value or a status comes with it."""
+    source = ast.unparse(definition)
+    return bool(re.search(r"(\[|get\()'key'", source) and re.search(r"get\('(value|status)'|'status' in ", source))
+
+
 def python_places(operation):
     """Yield the definitions that recognize a known change, but not this operation."""
     for path in PACKAGE.rglob("*.py"):
         file, text = path.relative_to(PACKAGE).as_posix(), path.read_text("utf-8")
-        if file in NEVER_AFFECTED or not any(name in text for name in KNOWN_CHANGES):
+        if file in NEVER_AFFECTED or not any(word in text for word in (*KNOWN_CHANGES, '"key"')):
             continue
         for name, definition in definitions(ast.parse(text).body):
             recognized = set(operations_in(definition))
+            if reads_a_key_value_in_json(definition):
+                recognized.add("KeyValue")
             if recognized.intersection(KNOWN_CHANGES) and operation not in recognized:
                 yield f"{name} in {file}"
 

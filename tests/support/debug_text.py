@@ -3,8 +3,9 @@
 
 A node stores a digest as a map, and groups a delta by node. ``to_debug_form`` converts our messages to the same form.
 
-Fields that a new release adds to a struct are skipped. tools/differential.py still checks those, because it also
-compares the bytes that both sides encode. A new message type, or a renamed or removed field, has to be added here.
+Fields that a new release adds to a struct are skipped. tools/differential.py checks those by comparing bytes
+instead, whenever the crate can encode a message again. A new message type or operation, or a renamed or
+removed field, has to be added here.
 """
 
 from __future__ import annotations

@@ -26,11 +26,11 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.layers import MESSAGES
+from scapy_chitchat.wire.layers import DELTA, MESSAGES
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
-from tests.support.layer_versions import filled
+from tests.support.layer_versions import filled, item_layers_in_version
 
 NUMBERS = (0, 1, 2, 127, 128, 255, 256, 2**16 - 1, 2**32 - 1, 2**32, 2**53, 2**63 - 1, 2**63, 2**64 - 1)
 LENGTHS = (0, 1, 2, 3, 127, 255, 256, 16383, 16384, 16385, 32767, 32768, 65534, 65535)
@@ -68,13 +68,26 @@ def corpus() -> list[bytes]:
             ChitchatBadCluster(),
         )
     ]
-    # The messages above only have defaults in the fields that a later version adds, and none of its operations.
-    for version in (version for version in ProtocolVersion if version > ProtocolVersion.V1):
-        messages += [bytes(Chitchat(version=version) / filled(body, version)) for body in MESSAGES.values()]
+    for version in ProtocolVersion:
+        if version > ProtocolVersion.V1:  # the messages above have none of its operations, and defaults in its fields
+            messages += (bytes(Chitchat(version=version) / body) for body in _filled_bodies(version))
     for path in sorted(PCAPS.glob("*.pcap*")):
         small = [captured.data for captured in read_messages(path) if len(captured.data) < 2000]
         messages += random.Random(0).sample(small, 40)
     return messages
+
+
+def _filled_bodies(version: int) -> Iterator[Packet]:
+    """Yield each type of body, with one change at a time. A node can't encode a section that has every kind again."""
+    node_layer, *change_layers = item_layers_in_version(inner(DELTA[-1]), version)
+    for layer in MESSAGES.values():
+        if "delta" not in layer().fieldtype:
+            yield filled(layer, version)
+            continue
+        for change_layer in change_layers:
+            body = filled(layer, version)
+            body.delta = [filled(node_layer, version), filled(change_layer, version)]
+            yield body
 
 
 def _in_version(body: Packet, version: int) -> bytes:

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
+from scapy_chitchat.records.codec import DecodeError, out_of_sequence
 from scapy_chitchat.wire.headers import type_of, version_of
 from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, ProtocolVersion
 from tests.support.releases import NEWEST
@@ -33,3 +34,13 @@ def _refuses_our_number(verdict: dict[str, Any]) -> bool:
     if match := re.fullmatch(r"Invalid deletion status code (\d+)", error):
         return int(match[1]) in set(DeletionStatus)
     return False
+
+
+def codes_that_a_node_may_report(error: DecodeError) -> set[str]:
+    """Return the code of our error, plus that of a misplaced operation in a delta that ends before the error.
+
+    A node checks the order of operations as it reads them, whereas we wait for the end of the message. That only makes
+    a difference in a version with fields after the delta, and the message is dropped either way.
+    """
+    misplaced = out_of_sequence(error._read.get("delta", ())) if error.stream is None else None
+    return {error.code, misplaced[1]} if misplaced else {error.code}

@@ -49,12 +49,11 @@ FROM_VERSION = 'LELongField("from_version_excluded", 0)'
 KEY_VERSION = 'LELongField("version", 1)'
 STATUS = 'KnownByteField("status", DeletionStatus.Set, DeletionStatus, refused_as="bad-status")'
 MODE = 'KnownByteField("mode", 0, DeletionStatus, refused_as="bad-status")'
-GENERATION = 'LELongField("generation_id", 0)'
+IDENTITY = "        *CHITCHAT_ID,\n"  # in a digest entry
 CLUSTER_ID = 'StringField("cluster_id", "", length_from="cluster_id_len")'
 CLUSTER_ID_LEN = 'FieldLenField("cluster_id_len", None, length_of="cluster_id", fmt="<H")'
 SET_MAX_TAG = 'TagField("tag", DeltaOpTag.SetMaxVersion, DeltaOpTag, refused_as="bad-tag")'
 BLOCK_LEN = 'ConditionalField(FieldLenField("len", None, length_of="data", fmt="<H"), _NOT_LAST)'
-PORT = 'LEShortField("port", UDP_PORTS[0])'
 BAD_CLUSTER = "fields_desc = []"
 RETYPED = "a field can't be retyped or moved"
 
@@ -83,7 +82,10 @@ CHANGES = {
         f"NodeDigest.heartbeat is missing in protocol version {NEXT}",
     ),
     "key version removed": ({KEY_VERSION: f"old({KEY_VERSION})"}, "KeyValueOp.version is missing"),
-    "generation removed": ({GENERATION: f"old({GENERATION})"}, "NodeDigest.generation_id is missing"),
+    "generation removed": (
+        {IDENTITY: "*CHITCHAT_ID[:2], old(CHITCHAT_ID[2]), *CHITCHAT_ID[3:],"},
+        "NodeDigest.generation_id is missing",
+    ),
     "string removed": (
         {CLUSTER_ID: f"old({CLUSTER_ID})", CLUSTER_ID_LEN: f"old({CLUSTER_ID_LEN})"},
         "ChitchatSyn.cluster_id is missing",
@@ -105,8 +107,11 @@ CHANGES = {
         {STATUS: 'KnownByteField("status", 0, BlockType, refused_as="bad-status")'},
         f"KeyValueOp.status: {RETYPED}",
     ),
-    "port retyped": ({PORT: 'LEIntField("port", 0)'}, f"NodeDigest.port: {RETYPED}"),
-    "port removed": ({PORT: f"old({PORT})"}, "NodeDigest.ip_version: follow it directly with the IP address and"),
+    "port retyped": ({IDENTITY: '*CHITCHAT_ID[:5], LEIntField("port", 0),'}, f"NodeDigest.port: {RETYPED}"),
+    "port removed": (
+        {IDENTITY: "*CHITCHAT_ID[:5], old(CHITCHAT_ID[5]),"},
+        "NodeDigest.ip_version: follow it directly with the IP address and",
+    ),
     "two identities with the same names": (
         {BAD_CLUSTER: "fields_desc = [*map(new, CHITCHAT_ID), *map(new, CHITCHAT_ID)]"},
         "give the new field another name",
@@ -134,6 +139,10 @@ CHANGES = {
     ),
     "C keyword": ({STATUS: f'{STATUS}, new(ByteField("union", 0))'}, "KeyValueOp.union: rename it"),
     "before the tag": ({SET_MAX_TAG: f'new(ByteField("flags", 0)), {SET_MAX_TAG}'}, "extend branch_on_tag"),
+    "two operations counted with one noun": (
+        {'item_label = "Set Max Version"': 'counted_as = "key"'},
+        "SetMaxVersionOp.counted_as: the dissectors count each layer separately",
+    ),
     "changed tag": ({SET_MAX_TAG: SET_MAX_TAG.replace("DeltaOpTag.SetMaxVersion", "99")}, "SetMaxVersionOp.tag: "),
     "removed from V1": (
         {FROM_VERSION: f"new({FROM_VERSION})"},

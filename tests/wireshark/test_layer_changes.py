@@ -117,7 +117,10 @@ def test_new_fields_message_types_and_operations_are_dissected(tshark, extended_
 
     rows = field_values(tshark, extended_capture, *fields, script=extended_dissector)
 
-    assert [{name: value for name, value in zip([*names, "expert"], row, strict=True) if value} for row in rows] == [
+    shown = [{name: value for name, value in zip([*names, "expert"], row, strict=True) if value} for row in rows]
+    if "node_id" in ChitchatSyn().fieldtype:  # a declared version has added the sender, whose name we left empty
+        assert shown[1].pop("node_id_len") == "0"
+    assert shown == [
         {"type": "0"},
         {"type": "0", "node_digest.rack": "8,9", "term": "5"},
         {"type": str(NEW_TYPE), "node_id_len": "1"},

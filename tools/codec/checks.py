@@ -81,6 +81,12 @@ def _check_framing() -> None:
             raise UnsupportedError(
                 f"{layer.__name__}.tag: an operation's layer must be called NAMEOp, and have the tag DeltaOpTag.NAME"
             )
+    nouns = [layer.counted_as for layer in DELTA.layers]
+    for index, layer in enumerate(DELTA.layers):
+        if layer.counted_as and layer.counted_as in nouns[:index]:
+            raise UnsupportedError(
+                f"{layer.__name__}.counted_as: the dissectors count each layer separately, so use another noun, or none"
+            )
     record_names = [record.__name__ for record in get_args(DeltaItem)]
     layer_names = [DELTA.by_tag[tag].__name__ for tag in sorted(DELTA.by_tag)]
     if record_names != layer_names:
