@@ -21,7 +21,7 @@ _UNCOMPRESSED_HEADER = re.compile(rb"\x02..", re.DOTALL)
 
 # An IP version and an address. The first lookahead rules out loopback, since doing that in Python would be too slow for
 # a hostile message. The second keeps the length of a 4-byte or 6-byte string (04 00, 06 00) from passing for a version:
-# only the unspecified, IPv4-mapped and NAT64 addresses start with a zero byte.
+# in practice, only the unspecified, IPv4-mapped and NAT64 addresses start with a zero byte.
 _IPV4 = rb"\x04(?!\x7f)(?=[^\x00]|\x00{4})(.{4})"
 _IPV6 = rb"\x06(?!\x00{15}\x01|\x00{10}\xff\xff\x7f)(?=[^\x00]|\x00{10}|\x00\x64\xff\x9b)(.{16})"
 
