@@ -197,6 +197,11 @@ def test_new_type_or_operation_is_exported_and_listed(project, name, record, tab
     assert name in project.call(inside_copy.column_meaning, table, column)
 
 
+def test_new_operation_does_not_change_what_scapy_fuzz_builds_in_v0(project_after):
+    expected = inside_copy.fuzzed_syn_acks(version=0, count=30)
+    assert project_after("operation").call(inside_copy.fuzzed_syn_acks, version=0, count=30) == expected
+
+
 def test_new_type_is_in_the_description_of_the_type_field(project_after):
     field_docs = project_after("message-type").call(pkgutil.resolve_name, "scapy_chitchat:ChitchatSyn.field_docs")
     assert "Leave" in field_docs["type"]

@@ -20,9 +20,11 @@ from scapy_chitchat import (
     NodeOp,
     SetMaxVersionOp,
 )
+from scapy_chitchat.wire.layers import ITEMS
 
 EVAL_NAMESPACE: dict[str, Any] = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__} | {"Raw": Raw}
 """The names that evaluating the ``command()`` of a message needs."""
+EVAL_NAMESPACE |= {layer.__name__: layer for layer in ITEMS}  # the package doesn't export the items of a new list
 
 both_versions = pytest.mark.parametrize("version", [0, 1])
 

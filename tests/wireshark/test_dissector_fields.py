@@ -9,6 +9,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, read_messages
 from scapy_chitchat.wire.protocol import BlockType, DeletionStatus, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark.experts import EXPERTS
+from scapy_chitchat.wireshark.model.names import snake_case
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import field_values, matching_frames
@@ -19,9 +20,7 @@ ENUMERATIONS = {
     "chitchat.type": MessageType,
     "chitchat.block.type": BlockType,
     "chitchat.key_value_op.status": DeletionStatus,
-    "chitchat.node_op.tag": DeltaOpTag,
-    "chitchat.key_value_op.tag": DeltaOpTag,
-    "chitchat.set_max_version_op.tag": DeltaOpTag,
+    **{f"chitchat.{snake_case(tag.name)}_op.tag": DeltaOpTag for tag in DeltaOpTag},
 }
 ACRONYMS = {"GC", "ID", "IP", "IPv6"}
 
