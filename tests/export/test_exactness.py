@@ -7,7 +7,6 @@ import pytest
 
 from scapy_chitchat import CaptureError, Cluster, read_messages
 from scapy_chitchat.export.exporting import export
-from scapy_chitchat.wire.headers import version_of
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, UNUSUAL_CAPTURES
@@ -92,11 +91,11 @@ def test_tables_match_the_json_of_hostile_strings(tmp_path):
 @pytest.mark.long
 def test_tables_match_the_json_of_invalid_messages(tmp_path):
     # The tables may leave out the fields of a later version, which test_declared_columns.py keeps track of.
-    later_versions = [version for version in ProtocolVersion if version > ProtocolVersion.V1]
-    mutants = (mutant for mutant in itertools.islice(Mutator(14), 1000) if version_of(mutant[1]) not in later_versions)
+    later_versions = [bytes([version]) for version in ProtocolVersion if version > ProtocolVersion.V1]
+    mutants = (data for _, data in itertools.islice(Mutator(14), 1000) if data[2:3] not in later_versions)
     packets = [
         (START_MICROSECONDS + number * 1000, f"10.0.0.{number % 7}:7280", f"10.0.0.{number % 5}:7280", data)
-        for number, (_, data) in enumerate(mutants)
+        for number, data in enumerate(mutants)
     ]
     write_synthetic_capture(tmp_path / "mutants.pcap", packets)
     assert_export_matches_json(read_messages(tmp_path / "mutants.pcap"), tmp_path / "tables")
