@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests that the Lua and C generators refuse conditions that they can't apply, instead of misreading messages."""
+"""Tests how the Lua and C generators apply conditions, and that they refuse those that they would misread."""
 
 import pytest
-from scapy.fields import ByteField, ConditionalField, Emph
+from scapy.fields import ByteField, ConditionalField, Emph, FieldLenField
 
-from scapy_chitchat.wire.conditions import OnlyIf, Unless, inner
+from scapy_chitchat.wire.conditions import OnlyIf, Unless, inner, presence_bytes, versioned_fields
 from scapy_chitchat.wire.fields import KnownByteField, StringField
-from scapy_chitchat.wire.layers import DELTA, KeyValueOp
+from scapy_chitchat.wire.layers import DELTA, Chitchat, ChitchatAck, KeyValueOp, NodeOp
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.model.layers import CannotDescribeError
+from tests.support.capture_files import write_datagrams
+from tests.support.tsharks import every_tshark
 
 both_languages = pytest.mark.parametrize("generate", [dissector.lua, dissector.c], ids=["lua", "c"])
 
@@ -95,3 +97,30 @@ def test_condition_is_negated_by_what_it_does_and_not_by_its_class(generate, mon
         monkeypatch.setattr(KeyValueOp, "fields_desc", [*original_fields, extra])
         sources.add(generate())
     assert len(sources) == 1
+
+
+def forget_cached_layers():
+    for function in versioned_fields, presence_bytes:
+        function.cache_clear()
+
+
+@every_tshark
+def test_lua_label_only_shows_0_for_an_absent_number_of_another_version(
+    tshark, add_fields, monkeypatch, tmp_path, request
+):
+    ack = bytes(Chitchat(version=0) / ChitchatAck(delta=[NodeOp(), KeyValueOp(key="k")]))
+    add_fields(
+        ConditionalField(ByteField("row", 0), IN_V1),
+        ConditionalField(FieldLenField("rack_len", None, length_of="rack", fmt="<H"), IN_V1),
+        ConditionalField(StringField("rack", "", length_from="rack_len"), IN_V1),
+        ConditionalField(ByteField("age", 0), OnlyIf("status", 1)),
+    )
+    monkeypatch.setattr(KeyValueOp, "item_summaries", {None: "{key}: row [{row}], rack [{rack}], age [{age}]"})
+    forget_cached_layers()
+    request.addfinalizer(forget_cached_layers)
+    script = tmp_path / "extended.lua"
+    script.write_text(dissector.lua(), "utf-8")
+
+    tree = tshark.run(write_datagrams(tmp_path / "ack.pcap", [ack]), "-V", script=script)
+
+    assert "k: row [0], rack [], age []" in tree
