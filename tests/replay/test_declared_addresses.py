@@ -21,7 +21,7 @@ from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.records.sections import with_ids
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere, remote_addresses
 from scapy_chitchat.wire.fields import AddressField
-from scapy_chitchat.wire.layers import MESSAGES, TYPE_NAMES, NodeDigest, NodeOp
+from scapy_chitchat.wire.layers import MESSAGES, TYPE_NAMES, NodeOp
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.protocol import MessageType, ProtocolVersion, first_version
 from tests.support import ROOT
@@ -177,7 +177,8 @@ def test_scapy_fuzz_only_draws_loopback_addresses(place):
 
     drawn = {part.getfieldval(place.field) for part in parts if type(part) is place.layer}
 
-    assert drawn or place.layer not in (NodeDigest, NodeOp)  # it leaves out the operations that V0 doesn't have
+    is_too_new = place.list_field and place.layer not in item_layers_in_version(place.list_field, ProtocolVersion.V0)
+    assert drawn or is_too_new  # fuzz() only draws the operations that V0 has
     remote = [ip for ip in drawn if not str(ip).startswith("127.") and ip != "::1"]
     function = "_plausible_item() and _odd_item_like" if place.list_field else "_keep_addresses_on_loopback"
     assert remote == [], place.advice(function, "scapy_chitchat/wire/fuzzing.py")
