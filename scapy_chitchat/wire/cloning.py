@@ -38,6 +38,7 @@ def complete_copy(original: WirePacket, copy: WirePacket) -> None:
     copy.guards = original.guards
     keep_partial_size(original, copy)
 
+    # fuzz() needs our help with lists, with versioned fields, and to keep the address in a body on loopback.
     if copy.packetfields or versioned_fields(type(copy)) or ("ip" in copy.fieldtype and not copy._is_item):
         copy.default_fields = FuzzableDefaults(copy)
         adopt_all(copy)

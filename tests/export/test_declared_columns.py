@@ -25,6 +25,6 @@ def test_every_field_has_a_column_or_is_left_out_on_purpose():
             missing |= {f"{record.__name__}.{name}" for name in record.__struct_fields__ if name not in exported}
     missing -= NOT_EXPORTED
     assert not missing, (
-        f"export leaves out {', '.join(sorted(missing))}: add a column for each in scapy_chitchat/export/schema.py and "
-        "fill it in partition.py, or add the field to NOT_EXPORTED in this file"
+        f"export leaves out {', '.join(sorted(missing))}. Add one column per field in scapy_chitchat/export/schema.py "
+        "and compute its values in partition.py, or add the field to NOT_EXPORTED in this file."
     )

@@ -106,7 +106,9 @@ def test_install_global_warns_about_a_copy_in_the_personal_folder(folders):
 
 def test_install_does_not_call_a_foreign_script_a_copy(folders):
     install.write(folders.everyone / FILE_NAME, "-- another protocol")
-    assert str(folders.everyone) not in output_of("wireshark", "install")
+    output = output_of("wireshark", "install")
+    assert f"{folders.personal / FILE_NAME} written" in output
+    assert str(folders.everyone) not in output
 
 
 def test_install_mentions_init_lua_when_it_removes_a_copy(folders):
