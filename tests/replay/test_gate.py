@@ -16,7 +16,7 @@ from scapy_chitchat.capture.generated_cases import ENDS, EPOCH
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.codec import item_bytes
-from scapy_chitchat.replay import Rewriting, gate
+from scapy_chitchat.replay import Rewriting, gate, remote_addresses
 from scapy_chitchat.replay.channels import endpoints
 from scapy_chitchat.replay.gate import NAMES_ELSEWHERE, REMOTE_VALUES, UNREAD_BLOCK, UNREADABLE, Gate, Saving, Sending
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriter, with_loopback
@@ -82,7 +82,7 @@ def decision(destination, data, ends, rewriting=UNCHANGED, *, moved=None, nanose
     """Return the gate's skip reason. ``moved``: the message after the hosts in its values have been moved."""
     rewriter = Rewriter(rewriting)
     message = moved or RECENT[data, STREAM_LIMIT].message
-    members = [rewriter.new_id(member) for member in gate.named_nodes(message)]
+    members = [rewriter.new_id(member) for member in remote_addresses.named_nodes(message)]
     return Gate(destination, rewriter).why_held_back(datagram(data, ends, nanoseconds), message, members)
 
 
@@ -328,7 +328,7 @@ def case(request, monkeypatch):
     """A function that builds a test case like ``ack`` does, for each of the ways in which the gate reads one."""
     if request.param != "too large to decode":
         return ack if request.param == "valid" else damaged_ack
-    monkeypatch.setattr(gate, "LARGEST_DECODED", 1)
+    monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", 1)
     return compressed_ack
 
 
@@ -358,20 +358,20 @@ def test_case_with_an_unreadable_digest_is_held_back():
 
 @pytest.mark.parametrize("has_libzstd_of_nodes", [False, True])
 def test_corrupt_delta_is_only_sent_if_we_decompress_as_nodes_do(monkeypatch, has_libzstd_of_nodes):
-    monkeypatch.setattr(gate, "has_libzstd_of_nodes", lambda: has_libzstd_of_nodes)
+    monkeypatch.setattr(remote_addresses, "has_libzstd_of_nodes", lambda: has_libzstd_of_nodes)
     assert gate.names_elsewhere(ack_of_blocks(CORRUPT_BLOCK)) is not has_libzstd_of_nodes
 
 
 @pytest.mark.parametrize("limit", [1, 100, 1000])
 def test_digest_that_is_too_large_to_decode_holds_a_case_back_even_after_local_members(monkeypatch, limit):
-    monkeypatch.setattr(gate, "LARGEST_DECODED", limit)
+    monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", limit)
     digest = (*(entry(LOCAL, f"a{index}") for index in range(1000)), entry(REMOTE, "z"))
     assert gate.names_elsewhere(encode(Syn(1, cluster_id="c", digest=digest)))
     assert gate.names_elsewhere(encode(SynAck(1, digest=digest, delta=section())))
 
 
 def test_case_with_a_digest_that_was_read_is_judged_by_its_large_delta(monkeypatch):
-    monkeypatch.setattr(gate, "LARGEST_DECODED", 500)
+    monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", 500)
     padding = KeyValueOp("padding", "p" * 1000, 2, "Set")
     for address in (LOCAL, REMOTE):
         data = encode(SynAck(1, digest=(entry(LOCAL),), delta=(*section(address), padding)))
@@ -383,7 +383,7 @@ def test_block_that_every_node_rejects_does_not_hold_a_local_message_back():
 
 
 def test_digest_with_more_entries_than_we_decode_holds_a_case_back(monkeypatch):
-    monkeypatch.setattr(gate, "LARGEST_DECODED", STREAM_LIMIT)
+    monkeypatch.setattr(remote_addresses, "LARGEST_DECODED", STREAM_LIMIT)
     entries = item_bytes(entry(LOCAL, ""), 1) * 1500
     blocks = [Block(type=1, data=compress_block(entries)[1])] * 170 + [block_of(entry(REMOTE)), Block(type=0)]
     data = bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=blocks))

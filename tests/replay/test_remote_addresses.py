@@ -20,7 +20,7 @@ from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
 from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere
-from scapy_chitchat.replay.gate import LARGEST_DECODED
+from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED
 from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
