@@ -20,6 +20,11 @@ _PLAIN_TYPES = frozenset({int, str})
 """Most items only have values of these types. Testing for that first makes a long list much faster to build."""
 
 
+def is_template(pkt: Packet) -> bool:
+    """Return True if a layer, one of its payloads or one of their items has a list, a range or a subnet in a field."""
+    return any(_names_with_several_values(layer) or _fields_with_several_values(layer) for layer in pkt.iterpayloads())
+
+
 def expanded(body: Packet) -> Iterator[Packet]:
     """Yield a copy of a body for each combination of the values in its items, or the body itself if it has only one.
 
@@ -45,12 +50,17 @@ def _fields_with_several_values(body: Packet) -> list[tuple[Packet, str]]:
     lists = [body.fields.get(field.name) for field in body.packetfields]
     for item in (item for items in lists if isinstance(items, list) for item in items):
         while isinstance(item, Packet) and item is not NO_PAYLOAD:
-            # An explicit item was dissected or drawn, and hasn't been edited since.
-            if not item.explicit and not _PLAIN_TYPES.issuperset(map(type, item.fields.values())):
-                names = [name for name, value in item.fields.items() if isinstance(value, _SEVERAL_VALUES)]
-                found += [(item, name) for name in reversed(names) if not item.fieldtype[name].islist]
+            if not item.explicit:  # an explicit item was dissected or drawn, and hasn't been edited since
+                found += [(item, name) for name in reversed(_names_with_several_values(item))]
             item = item.payload
     return found
+
+
+def _names_with_several_values(pkt: Packet) -> list[str]:
+    if _PLAIN_TYPES.issuperset(map(type, pkt.fields.values())):
+        return []
+    names = [name for name, value in pkt.fields.items() if isinstance(value, _SEVERAL_VALUES)]
+    return [name for name in names if not pkt.fieldtype[name].islist]
 
 
 def _combinations(choices: Sequence[Iterable[Any]]) -> Iterator[list[Any]]:

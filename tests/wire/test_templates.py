@@ -4,6 +4,7 @@
 from itertools import islice
 
 import pytest
+from scapy.layers.inet import IP, UDP
 from scapy.volatile import RandNum
 
 from scapy_chitchat import (
@@ -17,6 +18,7 @@ from scapy_chitchat import (
     NodeOp,
     UnbuildableError,
     decode,
+    findings,
 )
 from tests.wire.samples import in_udp
 
@@ -72,3 +74,23 @@ def test_expanding_is_not_an_edit_that_conflicts_with_the_blocks():
     body.delta[0].port = [3, 4]
     with pytest.raises(UnbuildableError, match="has changed"):
         list(body)
+
+
+@pytest.mark.parametrize(
+    ("template", "codes"),
+    [
+        (Chitchat(version=[0, 9]) / ChitchatSyn(), ["bad-version"]),
+        (Chitchat() / ChitchatSyn(cluster_id=["demo", b"\xff", b"\xfe"]), ["bad-utf8", "bad-utf8"]),
+        (Chitchat() / ChitchatSyn(digest=[NodeDigest(node_id=["a", b"\xff"])]), ["bad-utf8"]),
+        (Chitchat() / ChitchatSyn(cluster_id=["a", "b"]), []),
+    ],
+    ids=["header", "body", "item", "all valid"],
+)
+def test_findings_checks_every_message_of_a_template(template, codes):
+    assert [finding.code for finding in findings(template)] == codes
+    assert [finding.code for finding in findings(IP(dst="127.0.0.0/8") / UDP() / template)] == codes
+
+
+def test_findings_refuses_a_template_that_would_take_hours():
+    with pytest.raises(ValueError, match="template for more than 1,000 messages"):
+        findings(Chitchat() / ChitchatSyn(digest=[NodeDigest(ip="127.0.0.0/8")]))
