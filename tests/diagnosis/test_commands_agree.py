@@ -24,7 +24,7 @@ from tests.support.captures import DIAGNOSIS_CAPTURES, FIVE_NODES_PCAP, STORY_PC
 from tests.support.commands import run
 from tests.support.diagnosing import diagnose_json
 from tests.support.engine_runs import cached_engine_run
-from tests.support.watching import last_watch_snapshot, member_table
+from tests.support.watching import last_watch_snapshot, member_table, problems_in
 
 SPLIT_PCAP = DIAGNOSIS_CAPTURES / "split-in-two.pcap.gz"
 
@@ -85,7 +85,8 @@ watch_snapshot = cache(last_watch_snapshot)
 
 
 def ongoing_problems(snapshot, state):
-    return [problem for problem in snapshot.problems if problem.cluster_id == state.cluster_id and not problem.until]
+    problems = problems_in(snapshot)
+    return [problem for problem in problems if problem.cluster_id == state.cluster_id and not problem.until]
 
 
 @each_capture
@@ -93,7 +94,7 @@ def test_watch_finds_the_same_problems_as_diagnose(path):
     def without_command(problem):
         return {**problem, "next": ""}
 
-    watched = [without_command(json.loads(problem.as_json())) for problem in watch_snapshot(path).problems]
+    watched = [without_command(json.loads(problem.as_json())) for problem in problems_in(watch_snapshot(path))]
     assert watched == [without_command(problem) for problem in diagnose_json(path)]
 
 
@@ -111,12 +112,19 @@ def test_watch_headline_has_the_ongoing_problems_in_the_words_of_diagnose(path):
         assert [line.plain for line in headline] == expected
 
 
+def affected_nodes(problem):
+    """Return the nodes that a problem is about. In a split, these are the nodes outside the largest side."""
+    if not problem.sides:
+        return problem.nodes
+    return [name for side in problem.sides[1:] for name in side]
+
+
 @each_capture
 def test_watch_lists_the_members_with_problems_first(path):
     snapshot = watch_snapshot(path)
     for cluster in snapshot.clusters:
         problems = [problem for problem in ongoing_problems(snapshot, cluster.state) if problem.severity != "note"]
-        affected = {name for problem in problems for name in problem.affected}
+        affected = {name for problem in problems for name in affected_nodes(problem)}
         names = [member["node"] for member in member_table(cluster)]
         flagged = [node_id for node_id in dict.fromkeys(names) if cluster.members.status_of(node_id).is_trouble]
         assert affected & set(names) <= set(flagged)

@@ -20,6 +20,7 @@ from scapy_chitchat.analysis.formatting.times import Zone
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.diagnosis.problem import Problem, sort_key
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.backend.model import WatchModel
@@ -59,6 +60,11 @@ def last_watch_snapshot(path: Path) -> Snapshot:
     watcher.stop()
     watcher.join()
     return watcher.latest
+
+
+def problems_in(snapshot: Snapshot) -> list[Problem]:
+    """Return the problems of all clusters, in the order in which ``diagnose`` lists them."""
+    return sorted((problem for cluster in snapshot.clusters for problem in cluster.problems), key=sort_key)
 
 
 @functools.cache

@@ -73,7 +73,7 @@ async def test_peer_screen_says_when_it_only_counts_recent_messages(monkeypatch)
 @async_test
 async def test_enter_on_a_dead_node_shows_its_history_its_problem_and_the_advice():
     async with paused_watch(METASTORE_KILLED_PCAP, at_second=60, size=(80, 24)) as pilot:
-        (problem,) = app_of(pilot).snapshot.problems
+        (problem,) = app_of(pilot).cluster.problems
         await pilot.press("enter")
         await wait_in_app(pilot, lambda: problem.check in screen_text(pilot))
         assert "0 of 6 consider it alive" in screen_text(pilot)

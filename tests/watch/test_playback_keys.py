@@ -74,7 +74,10 @@ async def test_space_pauses_and_resumes_the_playback():
         app = app_of(pilot)
         await wait_in_app(pilot, lambda: app.snapshot.messages > 0)
         await pilot.press("space")
-        await wait_in_app(pilot, lambda: not app.snapshot.playing)
+        for _ in range(2):  # the first snapshot may have been started before the pause
+            earlier = app.watcher.latest
+            await wait_in_app(pilot, lambda earlier=earlier: app.watcher.latest is not earlier)
+        await wait_in_app(pilot, lambda: app.snapshot is app.watcher.latest)
         paused = app.snapshot
         await wait_in_app(pilot, lambda: app.snapshot is not paused)
         assert app.snapshot.now == paused.now

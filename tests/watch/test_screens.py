@@ -86,7 +86,7 @@ async def test_enter_among_the_events_shows_the_hidden_routine_ones():
 @async_test
 async def test_problems_screen_shows_the_advice_and_scrolls_evidence_that_does_not_fit():
     async with paused_watch(METASTORE_KILLED_PCAP, at_second=60, size=(80, 16)) as pilot:
-        (problem,) = app_of(pilot).snapshot.problems
+        (problem,) = app_of(pilot).cluster.problems
         await pilot.press("p")
         await wait_in_app(pilot, lambda: problem.check in screen_text(pilot))
         assert "\nproblem " in screen_text(pilot)

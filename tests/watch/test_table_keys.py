@@ -2,6 +2,7 @@
 """Tests moving, sorting, filtering, searching and scrolling in the tables."""
 
 import re
+from unittest import mock
 
 import pytest
 
@@ -123,6 +124,8 @@ async def test_slash_searches_the_members_and_n_moves_between_matches():
 async def test_unchanged_rows_are_not_redrawn():
     async with paused_watch(THREE_NODES_PCAP, at_second=1) as pilot:
         members = table_widget(pilot, "members")
-        lines_drawn = members.drawn
-        app_of(pilot).show()
-        assert members.drawn == lines_drawn > 0
+        with mock.patch.object(members, "refresh", wraps=members.refresh) as refresh:
+            app_of(pilot).show()
+            assert not [call for call in refresh.call_args_list if call.args]  # a line is passed as a region
+            members.move(1)
+            assert [call for call in refresh.call_args_list if call.args]

@@ -55,8 +55,6 @@ class Snapshot(NamedTuple):
     clusters: tuple[ClusterView, ...] = ()
     why_no_cluster: str = ""
     """Why there are no clusters, although there have been messages."""
-    problems: tuple[Problem, ...] = ()
-    """All problems, including past ones, worst first."""
     events: tuple[Entry, ...] = ()
     """The most recent events, oldest first."""
     recent: tuple[CapturedMessage, ...] = ()
@@ -74,7 +72,6 @@ class Snapshot(NamedTuple):
     """One line for each flaw in the captures that has been corrected, such as duplicates or a wrong clock."""
     dropped: int = 0
     """The number of frames that the kernel dropped."""
-    playing: bool = True
     seeking: bool = False
     """True while the engine is catching up to the time that the user chose."""
     ended: bool = False

@@ -216,7 +216,6 @@ class Watcher:
             why_no_cluster="" if snapshot.clusters else self._model.why_no_cluster(self.counters),
             losses=tuple(filter(None, notices)),
             dropped=self._source.dropped(),
-            playing=playback.is_playing,
             ended=self.at_end,
             failure="; ".join(filter(None, (self._source.failure(), *self.failures))),
         )

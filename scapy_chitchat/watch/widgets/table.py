@@ -70,8 +70,6 @@ class RowView(Widget, can_focus=True):
         """The rows that pass the filter, sorted."""
         self.cursor = 0
         """The index of the row under the cursor."""
-        self.drawn = 0
-        """How many lines have been redrawn because they changed."""
         self._title = table.name.capitalize()
         self._note = ""
         self._when_empty = table.when_empty
@@ -183,7 +181,6 @@ class RowView(Widget, can_focus=True):
         old_lines, self._lines = self._lines, self._visible_lines(all_pages)
         for y, (old, new) in enumerate(zip_longest(old_lines, self._lines)):
             if old != new:
-                self.drawn += 1
                 self.refresh(Region(0, y, self.size.width, 1))
 
     def _visible_lines(self, all_pages: list[Page]) -> list[Line]:

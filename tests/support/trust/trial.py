@@ -35,7 +35,7 @@ from tests.support.trust.reactions import ReactionStory, reaction_mistakes
 from tests.support.trust.simulation import Simulation, write_rotated, write_simulated_capture
 from tests.support.trust.stories import EPOCH, WARM_UP, Story
 from tests.support.trust.truncation import truncation_mistakes
-from tests.support.watching import last_watch_snapshot
+from tests.support.watching import last_watch_snapshot, problems_in
 
 
 class Result(NamedTuple):
@@ -235,7 +235,7 @@ def _disagreeing_outputs(capture, entries):
     ):
         yield "report"
 
-    watched = [(problem.severity, problem.text) for problem in last_watch_snapshot(capture).problems]
+    watched = [(problem.severity, problem.text) for problem in problems_in(last_watch_snapshot(capture))]
     if watched != [(entry["severity"], entry["text"]) for entry in entries]:
         yield "watch"
 
