@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides what to do with each message, based on its time and the period that the user asked for.
 
-                     before the period    in it      after it
-ReadingWindow        counted              counted    skipped
-WindowWithContext    context              counted    context for a while, then skipped
+                        before the period    in it      after it
+without keep_reading    counted              counted    skipped
+with keep_reading       context              counted    context while it returns True, then skipped
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ Use = Literal["counted", "context", "skipped"]
 
 
 class ReadingWindow:
-    """Counts all messages up to the end of a period, and skips the rest."""
+    """Applies the table above to one period. ``keep_reading`` is called with the time of each message after it."""
 
-    def __init__(self, period: TimeRange) -> None:
+    def __init__(self, period: TimeRange, keep_reading: Callable[[int], bool] | None = None) -> None:
         self.period = period
+        self._keep_reading = keep_reading
         self._is_unlimited = not period
         self.has_later_messages = False
         """True once a message has arrived after the period. From then on all count as later, whatever their time."""
@@ -36,8 +37,8 @@ class ReadingWindow:
         if time > self.period.end:
             self.has_later_messages = True
         if not self.has_later_messages:
-            return "counted" if is_inside else self._use_of_earlier()
-        if self.is_closed or not self._needs_later(time):
+            return "counted" if is_inside or self._keep_reading is None else "context"
+        if self.is_closed or self._keep_reading is None or not self._keep_reading(time):
             self.is_closed = True
             return "skipped"
         return "context"
@@ -45,29 +46,4 @@ class ReadingWindow:
     @property
     def counts_final_events(self) -> bool:
         """True if the events that the engine finds at its end belong to the result."""
-        return True
-
-    def _use_of_earlier(self) -> Use:
-        return "counted"
-
-    def _needs_later(self, time: int) -> bool:
-        return False
-
-
-class WindowWithContext(ReadingWindow):
-    """Counts only the messages in a period. Earlier ones are context, and so are later ones while ``keep_reading``."""
-
-    def __init__(self, period: TimeRange, keep_reading: Callable[[int], bool]) -> None:
-        super().__init__(period)
-        self._keep_reading = keep_reading
-
-    @property
-    def counts_final_events(self) -> bool:
-        """True if the capture ends within the period."""
-        return not self.has_later_messages
-
-    def _use_of_earlier(self) -> Use:
-        return "context"
-
-    def _needs_later(self, time: int) -> bool:
-        return self._keep_reading(time)
+        return self._keep_reading is None or not self.has_later_messages
