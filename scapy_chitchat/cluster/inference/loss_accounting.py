@@ -35,6 +35,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -77,6 +78,7 @@ class LostRequest(NamedTuple):
     receiver: int
 
 
+@dataclass(eq=False)
 class LossAccounting:
     """Counts one cluster's messages that were read, not read, not captured or lost.
 
@@ -84,33 +86,24 @@ class LossAccounting:
     observer's answer to a Syn with a given digest would be.
     """
 
-    def __init__(
-        self,
-        observers: Mapping[int, Observer],
-        lives: Mapping[int, Life],
-        peers: Peers,
-        answer_size: Callable[[Observer, Digest | None], int],
-        clock: ClusterClock,
-        emit: Emit,
-    ) -> None:
-        self._observers = observers
-        self._lives = lives
-        self._peers = peers
-        self._answer_size = answer_size
-        self._clock = clock
-        self._emit = emit
+    observers: Mapping[int, Observer]
+    lives: Mapping[int, Life]
+    peers: Peers
+    answer_size: Callable[[Observer, Digest | None], int]
+    clock: ClusterClock
+    emit: Emit
 
-        self.read = 0
-        """The number of captured messages that nodes have read."""
-        self.not_read = 0
-        self.not_captured = 0
-        """The cluster's total of ``Inbox.certainly_missed``."""
-        self.lost_requests: deque[LostRequest] = deque(maxlen=MAX_COUNTED)
-        self._had_traffic: dict[int, bool] = {}
-        """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
-        self._answered_v1: set[int] = set()
-        self._last_v1_probe: dict[int, str] = {}
-        """The probe's address, by receiver. Its Syns have no heartbeat, so we can't tell which one wasn't read."""
+    read: int = 0
+    """The number of captured messages that nodes have read."""
+    not_read: int = 0
+    not_captured: int = 0
+    """The cluster's total of ``Inbox.certainly_missed``."""
+    lost_requests: deque[LostRequest] = field(default_factory=lambda: deque(maxlen=MAX_COUNTED))
+    _had_traffic: dict[int, bool] = field(default_factory=dict)
+    """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
+    _answered_v1: set[int] = field(default_factory=set)
+    _last_v1_probe: dict[int, str] = field(default_factory=dict)
+    """The probe's address, by receiver. Its Syns have no heartbeat, so we can't tell which one wasn't read."""
 
     # --- how complete the capture is ---
 
@@ -120,7 +113,7 @@ class LossAccounting:
         This is also true of a generation that has read almost nothing in several rounds, since there was nothing to
         capture. A node that is cut off may still read a few local messages, such as a probe's Syn.
         """
-        observer = self._observers.get(generation)
+        observer = self.observers.get(generation)
         if observer is None:
             return self._had_traffic.get(generation, False)
         inbox = observer.inbox
@@ -146,7 +139,7 @@ class LossAccounting:
         """
         captured = uncaptured = 0
         for generation in generations:
-            observer = self._observers.get(generation)
+            observer = self.observers.get(generation)
             if observer is not None and observer.inbox.share >= TRAFFIC_SHARE:
                 captured += observer.inbox.read_captured
                 uncaptured += observer.inbox.certainly_missed
@@ -198,16 +191,16 @@ class LossAccounting:
         """
         if _knows_another(observer, loopback):
             return True
-        sharing = self._peers.sharing_address(observer.generation)
+        sharing = self.peers.sharing_address(observer.generation)
         # An address can have many generations, and the latest are the likeliest to be in the digest.
         knows_earlier = len(sharing) > 1 and _knows_another(observer, reversed(sharing))
-        return knows_earlier and not self._peers.is_self_traffic_captured(observer.generation)
+        return knows_earlier and not self.peers.is_self_traffic_captured(observer.generation)
 
     def _count_not_read(self, observer: Observer, message: Delivered) -> None:
         """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
         if observer.inbox.take_unexplained_read():
             return  # the frames are out of order, and the node had read the message before we saw it
-        first_digest = self._lives[observer.generation].restarts.first_digest
+        first_digest = self.lives[observer.generation].restarts.first_digest
         started_at = first_digest.time if first_digest else 0
         if message.time < started_at:
             return  # it went to an earlier generation
@@ -216,19 +209,19 @@ class LossAccounting:
             may_be_v1 = message.version > 0 or message.source == self._last_v1_probe.get(observer.generation)
             may_be_too_new = may_be_v1 and observer.generation not in self._answered_v1
             why = "either it doesn't support protocol V1, or packets were lost" if may_be_too_new else UNSET
-            self._emit("not-read", observer.generation, source=message.source, type=message.kind, why=why)
+            self.emit("not-read", observer.generation, source=message.source, type=message.kind, why=why)
 
     def _check_answer_size(self, observer: Observer, syn: Delivered) -> None:
         """Report a Syn that an observer read but didn't answer, if the answer was too large to send (rule 5)."""
-        if self.is_whole(observer.inbox) and self._answer_size(observer, syn.digest) > MAX_DATAGRAM:
-            self._emit("oversized-answer", observer.generation, to=syn.source)
+        if self.is_whole(observer.inbox) and self.answer_size(observer, syn.digest) > MAX_DATAGRAM:
+            self.emit("oversized-answer", observer.generation, to=syn.source)
 
     def _count_not_captured(self, observer: Observer, unexplained: int, begins_round: bool, interval: int) -> None:
         """Count the messages that an observer read but the capture missed (rule 6). Report only a new gap."""
         count = unexplained
         if interval and observer.rounds.start:
             # A node without peers sends no Syns, so some of the steps may be rounds that we couldn't see.
-            elapsed = self._clock.time - observer.rounds.start
+            elapsed = self.clock.time - observer.rounds.start
             unseen_rounds = (elapsed + interval // ROUND_JITTER_DIVISOR) // interval
             if begins_round:
                 unseen_rounds -= 1
@@ -238,7 +231,7 @@ class LossAccounting:
         inbox = observer.inbox
         is_new_gap = not inbox.certainly_missed or inbox.captured_in_a_row >= WHOLE_AFTER
         if is_new_gap:
-            self._emit("not-captured", observer.generation, count=count)
+            self.emit("not-captured", observer.generation, count=count)
         self.not_captured += count
         inbox.add_uncaptured(count)
 
@@ -251,7 +244,7 @@ class LossAccounting:
         """
         if pair.destination.last_truncated_at >= request.time:
             return  # the answer may be one of the messages that the capture truncated, so there is no outcome
-        receiver = self._peers.generation_at(pair.destination)
+        receiver = self.peers.generation_at(pair.destination)
         has_gap_at_sender = pair.source.inbox.possibly_missed > request.uncaptured_at_sender
         has_gap_at_receiver = pair.destination.inbox.possibly_missed > request.uncaptured_at_receiver
         if has_gap_at_sender:
@@ -272,8 +265,8 @@ class LossAccounting:
             return
 
         if proven_by_sender and self.is_whole(pair.source.inbox):
-            self._clock.move_to(now, frame, self._clock.decimals)  # the event takes its time from the clock
-            self._emit("unanswered", request.sender, to=request.to, type=request.kind)
+            self.clock.move_to(now, frame, self.clock.decimals)  # the event takes its time from the clock
+            self.emit("unanswered", request.sender, to=request.to, type=request.kind)
         if receiver is not None and self._was_alive(receiver, request.time, interval):
             pair.record_outcome(request, is_lost=True, is_unread=proven_by_receiver)
             self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
@@ -282,12 +275,12 @@ class LossAccounting:
 
     def _has_spoken_after(self, generation: int | None, time: int) -> bool:
         """Return whether a generation has sent a digest after this time, which shows what it had read by then."""
-        observer = self._observers.get(generation) if generation is not None else None
+        observer = self.observers.get(generation) if generation is not None else None
         return observer is not None and observer.last_digest_at > time
 
     def _was_alive(self, generation: int, time: int, interval: int) -> bool:
         """Return whether a generation was running by this time, and still was over a round later (rule 8)."""
-        life = self._lives.get(generation)
+        life = self.lives.get(generation)
         if life is None or life.lives_since <= 0:  # it has never shown a sign of life
             return False
         return life.lives_since <= time and life.last_rise > time + interval
