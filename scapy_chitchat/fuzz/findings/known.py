@@ -6,9 +6,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Sequence
-from copy import copy
 from fnmatch import fnmatchcase
-from itertools import zip_longest
 from xml.sax.saxutils import escape
 
 from scapy_chitchat.fuzz.failures.crate_bugs import is_of_crate
@@ -76,15 +74,6 @@ class Known:
         patterns = [pattern for pattern in self.patterns if _MESSAGE in pattern]
         return any(_matches(symptom, pattern) or _matches(f"{group} {symptom}", pattern) for pattern in patterns)
 
-    def unmet(self, groups: Iterable[str], symptoms: Iterable[str] = ()) -> list[str]:
-        """Return the patterns that match no finding. ``groups`` and ``symptoms`` have one item per finding."""
-        findings = list(zip_longest(groups, symptoms, fillvalue=""))
-
-        def is_met(pattern: str) -> bool:
-            return any(Known([pattern]).has(group, symptom) for group, symptom in findings)
-
-        return [pattern for pattern in self.patterns if pattern != CRATE and not is_met(pattern)]
-
 
 def accepts(known: Known, finding: CampaignFinding) -> bool:
     """Return True if the list has a finding, taking into account the key or the kind of member that causes it."""
@@ -103,11 +92,11 @@ def subject_of(finding: CampaignFinding) -> str | None:
 
 def unmet_by(known: Known, findings: Sequence[CampaignFinding]) -> list[str]:
     """Return the patterns that match none of the findings, taking their causes into account."""
-    met: set[str] = set()
-    for finding in findings:
-        relevant = _for_subject(known, finding.group, subject_of(finding))
-        met |= set(relevant.patterns) - set(relevant.unmet([finding.group], [finding.symptom]))
-    return [pattern for pattern in known.unmet([]) if pattern not in met]
+
+    def is_met(pattern: str) -> bool:
+        return any(accepts(Known([pattern]), finding) for finding in findings)
+
+    return [pattern for pattern in known.patterns if pattern != CRATE and not is_met(pattern)]
 
 
 def _for_subject(known: Known, group: str, subject: str | None) -> Known:
@@ -123,9 +112,7 @@ def _for_subject(known: Known, group: str, subject: str | None) -> Known:
             return False  # the parentheses are part of the reason that the node logged
         return listed_subject not in _spellings(subject)
 
-    relevant = copy(known)
-    relevant.patterns = tuple(pattern for pattern in known.patterns if not is_about_another_cause(pattern))
-    return relevant
+    return Known(pattern for pattern in known.patterns if not is_about_another_cause(pattern))
 
 
 def _pasted_subject(group: str, pattern: str) -> str | None:

@@ -68,8 +68,13 @@ def test_pattern_does_not_match_a_merely_similar_finding(pattern, group):
     assert not Known([pattern]).has(group)
 
 
+def finding_in(group, symptom=""):
+    return replace(sample_finding(), group=group, symptom=symptom)
+
+
 def test_unmet_lists_the_patterns_that_match_no_finding():
-    assert Known([PANIC, "chitchat-*/src/delta.rs:*", HANG]).unmet([PANIC]) == ["chitchat-*/src/delta.rs:*", HANG]
+    known = Known([PANIC, "chitchat-*/src/delta.rs:*", HANG])
+    assert unmet_by(known, [finding_in(PANIC)]) == ["chitchat-*/src/delta.rs:*", HANG]
 
 
 @pytest.mark.parametrize(
@@ -84,7 +89,7 @@ def test_unmet_lists_the_patterns_that_match_no_finding():
 def test_pattern_can_match_a_panic_by_its_message(pattern, matches):
     group, symptom = "src/a.rs:7", "panicked: invalid [address]: x"
     assert Known([pattern]).has(group, symptom) is matches
-    assert Known([pattern]).unmet([group], [symptom]) == ([] if matches else [pattern])
+    assert unmet_by(Known([pattern]), [finding_in(group, symptom)]) == ([] if matches else [pattern])
 
 
 # --- titles that users paste from a report ---
@@ -160,7 +165,7 @@ def test_wildcard_before_a_key_does_not_match_the_subject_of_a_finding(pattern):
     """If it did, it would also have to accept every finding whose cause is still unknown."""
     known = Known.of(pattern)
     assert not known.has(HANG)
-    assert known.unmet([HANG]) == [pattern]
+    assert unmet_by(known, [finding_in(HANG)]) == [pattern]
     explained = finding_caused_by(Deviation("role"))
     for finding in (explained, with_unknown_cause(explained)):
         assert not accepts(known, finding), finding.title
