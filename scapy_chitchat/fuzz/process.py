@@ -160,10 +160,6 @@ class Process:
         """The exit code of the process, or None while it runs. A negative code stands for a signal."""
         return self._process.poll()
 
-    def stderr(self) -> str:
-        """Return the relevant part of the output, including stdout: the part around a panic, or else the end."""
-        return self.log.text()
-
     def wait(self, seconds: float) -> None:
         """Wait until the process has ended, but for no more than ``seconds``."""
         with suppress(subprocess.TimeoutExpired):
@@ -252,6 +248,6 @@ def run_check(command: str, seconds: float, meanwhile: Callable[[], None]) -> st
             return f"it did not finish within {seconds:g} s"
         if process.exit_code == 0:
             return ""
-        return f"it failed with {describe_exit(process.exit_code)}: {last_words(process.stderr())}"
+        return f"it failed with {describe_exit(process.exit_code)}: {last_words(process.log.text())}"
     finally:
         process.end()

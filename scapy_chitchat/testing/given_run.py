@@ -92,7 +92,7 @@ class GivenRun:
     def _slow_version(self, messages: CaseMessages) -> Case:
         """Return a case with pauses that are long enough for any timer, and with members that are new to the node."""
         target = self._target
-        known_members = target.ask_all().generations
+        known_members = target.prober.ask_all().generations
         renewed = as_new_generations(messages, known_members, target.prober.context.receiver)
         return given_case(with_longer_pauses(renewed))
 

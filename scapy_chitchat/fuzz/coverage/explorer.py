@@ -76,14 +76,14 @@ class Explorer:
         start()
         sent: list[bytes] = []
         for case in cases:
-            before = self._target.cpu_seconds()
+            before = self._target.launcher.cpu_seconds()
             self._target.send(case)
             sent += case
             if self._target.failure():
                 start()
                 return ()
             reached = wanted & self.coverage.reached_now()
-            if reached and self._target.cpu_seconds() - before < MAX_SECONDS:
+            if reached and self._target.launcher.cpu_seconds() - before < MAX_SECONDS:
                 lines = sorted({f"{place.file}:{place.start[0]}" for place in reached})
                 self.corpus.add(case, self._target.prober.context, f"reaches {', '.join(lines[:8])}")
                 wanted -= reached

@@ -104,7 +104,7 @@ class CostWatch:
 
     def _memory(self) -> int:
         process = self._target.launcher.process
-        if process is None or not self._target.shows_costs:
+        if process is None or not self._target.launcher.shows_costs:
             return 0
         usage = process.usage()
         return usage.memory if usage else 0
@@ -113,10 +113,10 @@ class CostWatch:
         """Wait for the node to become idle. Return a failure if it crashes, stays busy, or keeps too much memory."""
         target = self._target
         deadline = time.monotonic() + self._allowed_seconds
-        if not target.shows_costs:
+        if not target.launcher.shows_costs:
             return None
         for sample in count():
-            cpu_before = target.cpu_seconds()
+            cpu_before = target.launcher.cpu_seconds()
             if sample % SAMPLES_PER_HEARTBEAT == 0:
                 target.pulse.beat()
             time.sleep(SAMPLE)
@@ -132,7 +132,7 @@ class CostWatch:
         target = self._target
         # On a loaded machine, a spinning node gets little CPU time, but it is always waiting for more.
         wants_cpu = target.launcher.process is not None and target.launcher.process.wants_cpu()
-        cpu_used = target.cpu_seconds() - cpu_before
+        cpu_used = target.launcher.cpu_seconds() - cpu_before
         return cpu_used >= BUSY * SAMPLE or wants_cpu
 
     def _memory_failure(self) -> Failure | None:

@@ -44,7 +44,7 @@ class Neighbours:
         self._messages = []
         self._planted = set()
         self._next_check = 0.0
-        self._before = {neighbour.launcher.name: neighbour.ask_all() for neighbour in target.neighbours}
+        self._before = {neighbour.launcher.name: neighbour.prober.ask_all() for neighbour in target.neighbours}
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure for each fault that has spread to the neighbours since the last check."""
@@ -56,10 +56,10 @@ class Neighbours:
         messages, self._messages = self._messages, []
         for neighbour in target.neighbours:
             before = self._before[neighbour.launcher.name]
-            gossip = target.answer_to(neighbour.ask_all())
+            gossip = target.answer_to(neighbour.prober.ask_all())
             if gossip:
                 neighbour.tell(gossip)
-            self._before[neighbour.launcher.name] = neighbour.ask_all()
+            self._before[neighbour.launcher.name] = neighbour.prober.ask_all()
             yield from _check_neighbour(target, neighbour, before, messages, wanted, self._planted)
         self._next_check = time.monotonic() + CHECK_SECONDS
 
@@ -71,7 +71,7 @@ def _check_neighbour(
 
     ``before``: the neighbour's state before the messages. ``planted``: updated with any newly planted key-values.
     """
-    if panic := neighbour.seen_panic():
+    if panic := neighbour.classifier.seen_panic():
         group = with_reason(catalogue.SPREADS_PANIC.group, panic.place)
         yield replace(
             catalogue.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path, release=panic.release

@@ -71,7 +71,7 @@ class Witness:
         newer = sorted((op for op in self._keys.values() if op.version > since), key=lambda op: op.version)
         delta = section(self._id, newer, from_version_excluded=since) if newer else []
         target.tell(encode(syn_ack([entry(self._id, self._heartbeat, 0, self._version)], delta)))
-        target.ask_all()
+        target.prober.ask_all()
 
     def _introduce(self, target: Target) -> bool:
         """Gossip until the target has a correct copy of the witness. Return False if it never does."""

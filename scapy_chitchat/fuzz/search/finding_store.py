@@ -292,7 +292,6 @@ class Findings:
         target = self._target
         age = age_at_failure(target, failure, target.prober.patience)
         IdleControl.of(target).own_failures[failure.group] = OwnFailure(failure, age)
-        self.progress.failures += 1
         # A finding needs a case to be tried again. This one has only what the node did get: a probe, and time.
         finding = self.new(failure, strategy, 0, (target.prober.question(),), target.prober.context)
         finding.waits = age

@@ -66,7 +66,6 @@ class CampaignProgress:
     """The number of messages in those cases."""
     kept_back: int = 0
     """The number of cases that weren't sent because they have addresses that are remote or can't be checked."""
-    failures: int = 0
     by_strategy: Counter[str] = field(default_factory=Counter)
     findings: list[CampaignFinding] = field(default_factory=list)
     """The distinct failures, including known ones."""
@@ -76,8 +75,6 @@ class CampaignProgress:
     started: float = field(default_factory=time.monotonic)
     narrowing: float = 0.0
     """Seconds in which no cases ran, because we were reducing a case or starting a node."""
-    judging: float = 0.0
-    """Seconds spent consulting the oracles. They count as part of ``sending``."""
     reducing: float = 0.0
     """The part of ``narrowing`` spent reducing and confirming cases, including the restarts that this needs."""
     preparing: float = 0.0

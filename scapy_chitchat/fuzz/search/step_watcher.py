@@ -182,7 +182,7 @@ class StepWatcher:
             restarts = target.verdicts(lambda group: group == RESTARTED.group)
             return restarts[0] if restarts else None
         failure = costs.failure() if test.checks.costs else None
-        return failure or target.seen_panic()
+        return failure or target.classifier.seen_panic()
 
     def _run_user_check(self, step: LifeStep, test: Test) -> Failure | None:
         classifier = self._target.classifier

@@ -112,7 +112,6 @@ class Tester:
         IdleControl.of(self._target).note_survival(self._target)
         if failed is None:
             return None
-        self._findings.progress.failures += 1
         self.death_timings.record(failed)
         # This case may only replace a saved one if ``fuzz minimize`` could work with it: it must not depend on members
         # that earlier tests left in the node, and it needs a plain member for the control.

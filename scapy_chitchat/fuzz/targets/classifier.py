@@ -92,7 +92,7 @@ class Classifier:
         has_panicked = self._launcher.has_panicked()
         if has_panicked:
             self._await_panic_text(process)
-        log = process.stderr()
+        log = process.log.text()
         panic = find_panic(log) if has_panicked else None
         if panic:
             return _panic(panic, log, answered=answered)
@@ -106,7 +106,7 @@ class Classifier:
         process.wait(PANIC_SECONDS)
         if self._launcher.backtraces and process.exit_code is None:
             deadline = time.monotonic() + BACKTRACE_SECONDS
-            while process.stderr().rstrip().endswith("stack backtrace:") and time.monotonic() < deadline:
+            while process.log.text().rstrip().endswith("stack backtrace:") and time.monotonic() < deadline:
                 time.sleep(PANIC_SECONDS)
             process.log.await_quiet(BACKTRACE_SECONDS)
 

@@ -195,7 +195,7 @@ def test_witness_is_accurate_despite_heavy_packet_loss(target_behind_relay):
             target.send([encode(syn_ack([entry(witness_id, heartbeat=2**60)], ()))] * 10)
             verdicts = []
             for _ in range(3):  # a probe and all of its retries may be lost
-                target.ask_all()
+                target.prober.ask_all()
                 verdicts += target.verdicts()
                 if catalogue.HEARTBEAT in verdicts:
                     break

@@ -55,7 +55,7 @@ def test_crash_under_an_external_supervisor_is_reported_as_a_restart(tmp_path, m
     try:
         with closing(watched_target(address, command="", cluster_id="c", patience=TIMEOUT)) as target:
             target.start()
-            target.ask_all()
+            target.prober.ask_all()
             (finding,) = failing_findings_after_crashes(target, tmp_path, crashes=2)
     finally:
         supervisor.end()

@@ -43,7 +43,7 @@ def test_node_that_advertises_another_address_is_recognized():
 
         newer_member = ChitchatId("newer", 2**63, "127.66.0.1:9")
         target.send([encode(syn_ack([entry(newer_member)], ()))])
-        target.ask_all()
+        target.prober.ask_all()
         assert target.prober._own_ids() == [target.prober.context.receiver]
 
 

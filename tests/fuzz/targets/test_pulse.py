@@ -50,8 +50,6 @@ def test_cost_watch_only_reports_work_that_outlasts_a_heartbeat(clock, busy_seco
     process = SimpleNamespace(wants_cpu=is_still_busy, usage=lambda: None)
     target = SimpleNamespace(
         pulse=SimpleNamespace(beat=lambda: heartbeat_times.append(clock.now)),
-        launcher=SimpleNamespace(process=process, has_crashed=lambda: False),
-        shows_costs=True,
-        cpu_seconds=lambda: 0.0,
+        launcher=SimpleNamespace(process=process, has_crashed=lambda: False, shows_costs=True, cpu_seconds=lambda: 0.0),
     )
     assert CostWatch(target, members=10).failure() == failure

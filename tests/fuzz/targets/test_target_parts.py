@@ -54,7 +54,7 @@ def test_prober_retries_with_the_other_version_and_identifies_the_node(udp_recei
 
 
 def classify(*, answers, log="", exit_code=None):
-    process = mock.Mock(exit_code=exit_code, stderr=lambda: log)
+    process = mock.Mock(exit_code=exit_code, log=mock.Mock(text=lambda: log))
     launcher = mock.Mock(process=process, has_panicked=lambda: "panicked" in log)
     prober = mock.Mock(ask=lambda patience: b"answer" if answers else None, is_answer_too_large=lambda: False)
     return Classifier(launcher, prober).failure()

@@ -125,11 +125,11 @@ def test_campaign_without_spawn_saves_an_untried_finding_and_stops(tmp_path):
     command = real_node_command("--interval 50", cluster_id="unguessable")
     node = Process(fill_placeholders(command, listen=target.address_text, node_id="own", seed=""))
     try:
-        wait_until(lambda: "ready" in node.stderr(), evidence=node.stderr)
+        wait_until(lambda: "ready" in node.log.text(), evidence=node.log.text)
         campaign = Campaign(target, Plan(strategies=("strings",), cases=3000), tmp_path)
         with closing(target), pytest.raises(TargetDownError, match="see --spawn"):
             campaign.run()
-        assert "panicked" in node.stderr()
+        assert "panicked" in node.log.text()
         assert node.exit_code is None
     finally:
         node.end()
