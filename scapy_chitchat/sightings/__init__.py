@@ -47,8 +47,7 @@ Read reorder_buffer.py first. It takes each sighting through these steps:
 3. clocks.py corrects the timestamp. clock_offsets.py measures the offset between two captures, and clock_jumps.py
    notices when a clock is set in the middle of a capture.
 4. The sighting waits in the buffer, for as long as hold_time.py decides.
-5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies, and
-   explains how it relates to the project's two other duplicate filters.
+5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies.
 
 All times and durations are in nanoseconds. A capture is identified by its index in the list of files. Before the first
 step, rotation.py joins rotated files into one capture, which has the index of the earliest.

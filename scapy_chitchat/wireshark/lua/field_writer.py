@@ -22,8 +22,7 @@ from scapy_chitchat.wireshark.model import specs
 class FieldWriter:
     """Writes the statements for the fields of the layer in ``scope``.
 
-    A field's value and offset are only stored in variables if ``scope`` already lists them as used, so the output is
-    only complete the second time that a scope is used. functions.py does a dry run for that reason.
+    It only sets the variables that ``scope`` already lists as used, which is why ``write_function`` does a dry run.
     """
 
     def __init__(self, out: LuaSource, scope: Scope) -> None:
