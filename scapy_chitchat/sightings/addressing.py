@@ -121,10 +121,7 @@ class NodeEndpoints:
         current = heartbeats(digest)
 
         # The best evidence is the very same message, captured before its address was translated.
-        proven = {}
-        for generation, heartbeat in current.items():
-            if self._is_held_from(generation, direction, data):
-                proven[generation] = heartbeat
+        proven = {sender: current[sender] for sender in current if self._is_held_from(sender, direction, data)}
         if proven:
             return proven
 

@@ -115,13 +115,8 @@ class KeyValues:
 
     def tidy(self, subject: int, history: History) -> None:
         """Remove the versions that no replica can hold any more from a subject's ``history``."""
-        replicas = []
-        for observer in self._observers.values():
-            numbers = observer.replicas.get(subject)
-            if numbers:
-                _, gc_version, version = numbers
-                replicas.append((version, gc_version))
-        history.tidy(replicas)
+        replicas = [observer.replicas[subject] for observer in self._observers.values() if subject in observer.replicas]
+        history.tidy([(version, gc_version) for _, gc_version, version in replicas])
 
     def forget(self, generations: set[int]) -> None:
         """Forget the key-values of generations that are gone from the cluster."""

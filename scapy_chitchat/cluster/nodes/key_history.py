@@ -201,10 +201,7 @@ class History:
         _, highest = ranges[-1]
         if len(self._numbers(lowest, highest)) > _MAX_CUT_OUT:
             return ranges
-        remaining: list[tuple[int, int]] = []
-        for after, up_to in ranges:
-            remaining.extend(self._between_known(after, up_to))
-        return tuple(remaining)
+        return tuple(part for after, up_to in ranges for part in self._between_known(after, up_to))
 
     def _between_known(self, after: int, up_to: int) -> Iterator[tuple[int, int]]:
         """Yield what remains of the range (after, up_to] when the known versions are cut out."""

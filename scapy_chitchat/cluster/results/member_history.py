@@ -15,7 +15,7 @@ from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.life import Absence, Life
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, absence_threshold, is_dead_in_diagnosis, pause_threshold
 from scapy_chitchat.cluster.nodes.observer import Observer
-from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, is_known, newest_value, unread_changes
+from scapy_chitchat.cluster.results.quickwit_keys import YEAR, UnreadChanges, has_value, newest_value, unread_changes
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
@@ -119,7 +119,7 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int,
         members.append(_lifetime(tracker, generation, is_gone=is_gone, is_dropped=generation not in listed))
         if changes := unread_changes(tracker, generation):
             unread_by_member[members[-1]] = changes
-        if is_gone and members[-1].lived and _is_ingester_ready(tracker, generation):
+        if is_gone and members[-1].lived and has_value(tracker, generation, "ingester.status", "ready"):
             lost_indexers.add(members[-1])
     losses = [
         (time, tracker.ids[sender].node_id, tracker.ids[receiver].node_id)
@@ -167,12 +167,6 @@ def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: b
         fatal=fatal if stopped_at_fatal_message else "",
         silences=[(since, until) for since, until in life.past_pauses if watched(since, until) > pause],
     )
-
-
-def _is_ingester_ready(tracker: Tracker, generation: int) -> bool:
-    """Return whether an indexer's status is ``ready``, and the capture hasn't missed a change to it."""
-    status = newest_value(tracker, generation, "ingester.status")
-    return status.value.lower() == "ready" and is_known(tracker, generation, "ingester.status")
 
 
 def _first_announcement(tracker: Tracker, generation: int) -> int:

@@ -69,14 +69,15 @@ def _expected_version(tracker: Tracker, generation: int, history: History) -> in
     return history.order[-1] if is_still_spreading and history.order else versions.claimed
 
 
+def has_value(tracker: Tracker, generation: int, key: str, value: str) -> bool:
+    """Return whether a generation's key has this (lowercase) value, and the capture hasn't missed a change to it."""
+    return newest_value(tracker, generation, key).value.lower() == value and is_known(tracker, generation, key)
+
+
 def nodes_with_value(tracker: Tracker, generations: Collection[int], key: str, value: str) -> dict[str, int]:
     """Return the node_ids whose key is known to have this (lowercase) value, and when the capture first showed it."""
-    nodes = {}
-    for generation in generations:
-        newest = newest_value(tracker, generation, key)
-        if newest.value.lower() == value and is_known(tracker, generation, key):
-            nodes[tracker.ids[generation].node_id] = newest.since
-    return nodes
+    found = (generation for generation in generations if has_value(tracker, generation, key, value))
+    return {tracker.ids[generation].node_id: newest_value(tracker, generation, key).since for generation in found}
 
 
 def unknown_readiness(tracker: Tracker, generations: Collection[int]) -> list[str]:

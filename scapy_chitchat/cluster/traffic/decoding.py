@@ -145,9 +145,7 @@ class Roster(dict[tuple[str, int, str], int]):
         last_entries = {self[identity]: entry for entry, identity in enumerate(layout.heads)}
         generations = tuple(last_entries)
         places = self._shared_places.setdefault(generations, dict(zip(generations, count())))
-        kept_entries = None
-        if len(generations) < len(layout.heads):
-            kept_entries = tuple(last_entries.values())
+        kept_entries = tuple(last_entries.values()) if len(generations) < len(layout.heads) else None
         self._layouts[layout] = _ColumnPlan(places, kept_entries)
         return self._layouts[layout]
 

@@ -164,9 +164,7 @@ class Peers:
                 continue
             sender = self.generation_at(source)
             receiver = self.generation_at(destination)
-            if sender is None or receiver is None:
-                continue
-            if sender != receiver:
+            if sender is not None and receiver is not None and sender != receiver:
                 yield sender, receiver, pair
 
     def is_self_traffic_captured(self, generation: int) -> bool:

@@ -130,10 +130,8 @@ class _LayerTracer:
 
     def _integer_default(self, name: str) -> int | None:
         """Return a field's default value, or None if that isn't an integer."""
-        for field in self.layer.fields_desc:
-            if field.name == name:
-                return int(field.default) if isinstance(field.default, int) else None
-        return None
+        default = next((field.default for field in self.layer.fields_desc if field.name == name), None)
+        return int(default) if isinstance(default, int) else None
 
     def _enclosing_packet(self, trace: Trace, name: str) -> EnclosingPacket:
         """Return the stand-in for ``pkt.underlayer`` or ``pkt.parent``."""
@@ -329,9 +327,7 @@ class FieldsWriter:
         """Declare the table that names a field's values. Return its Lua expression, or None if there are no names."""
         key = f"{self.names.layer(self.layer)}_{plain(field.name)}"
         names = value_names(field, width)
-        if not names:
-            return None
-        return self.names.value_table(key, names)
+        return self.names.value_table(key, names) if names else None
 
     def _value_of(self, field: BareField, shape: Shape) -> FieldValue:
         """Return how the functions of later fields can use a field's value, or why they can't."""

@@ -44,11 +44,8 @@ class DissectorNames:
         if layer in self._layers:
             return self._layers[layer]
         name = plain(layer.__name__)
-        key = name
-        number = 1
-        while key in self._layers.values() or key in KEYWORDS:
-            number += 1
-            key = f"{name}_{number}"
+        candidates = chain([name], (f"{name}_{number}" for number in count(2)))
+        key = next(key for key in candidates if key not in self._layers.values() and key not in KEYWORDS)
         self._layers[layer] = key
         self.fields[key] = self.declaration(key, layer_name(layer), "none")
         return key
