@@ -105,7 +105,7 @@ class StubTarget(Target):
         self._on_send = on_send
         self._failure: Failure | None = None
 
-    def start(self) -> None:
+    def start(self, *, with_oracles: bool = True) -> None:
         pass
 
     def tell(self, data: bytes) -> None:

@@ -33,16 +33,10 @@ SPREADS = {
 class Neighbours:
     """Finds damage that spreads from the target to its neighbours, which get no cases themselves."""
 
-    def __init__(self) -> None:
-        self._before: dict[str, View] = {}
-        self._messages: list[bytes] = []
-        self._planted: Planted = set()
-        self._next_check = 0.0
-
     def begin(self, target: Target) -> None:
         """Remember what the neighbours hold now."""
-        self._messages = []
-        self._planted = set()
+        self._messages: list[bytes] = []
+        self._planted: Planted = set()
         self._next_check = 0.0
         self._before = {neighbour.launcher.name: neighbour.prober.ask_all() for neighbour in target.neighbours}
 
@@ -56,7 +50,7 @@ class Neighbours:
         messages, self._messages = self._messages, []
         for neighbour in target.neighbours:
             before = self._before[neighbour.launcher.name]
-            gossip = target.answer_to(neighbour.prober.ask_all())
+            gossip = target.prober.answer_to(neighbour.prober.ask_all().generations.values())
             if gossip:
                 neighbour.tell(gossip)
             self._before[neighbour.launcher.name] = neighbour.prober.ask_all()

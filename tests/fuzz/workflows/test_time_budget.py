@@ -33,7 +33,7 @@ class SlowTarget(StubTarget):
         self._panics = panics
         self._line = 0
 
-    def start(self):
+    def start(self, *, with_oracles=True):
         self._clock.sleep(START_SECONDS)
         self.starter.starts += 1
         self._failure = None
