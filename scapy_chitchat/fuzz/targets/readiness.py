@@ -22,8 +22,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
-from scapy_chitchat.fuzz.strategies.list_lengths import with_short_lists
+from scapy_chitchat.fuzz.strategies.normal_form import with_short_lists, with_sorted_fields
 
 Keys = Mapping[str, str]
 

@@ -6,7 +6,7 @@ A Rust application that serializes a HashMap writes the fields in a different or
 
 import pytest
 
-from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
+from scapy_chitchat.fuzz.strategies.normal_form import with_sorted_fields
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.strategies.wrong_values import wrong_values
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sorts the fields of JSON objects, so that values can be compared regardless of their field order.
+"""Normalizes values, so that they can be compared regardless of their field order and the lengths of their lists.
 
 A Rust HashMap serializes its fields in a different order each time the application starts. The sorting works on the
 text instead of parsing it, because the JSON may follow a prefix, or have its numbers and ids masked.
+
+A node's list of partitions or peers changes whenever our members come and go. That must not look like a new kind of
+value, which would be tested all over again.
 """
 
 from __future__ import annotations
@@ -14,6 +17,13 @@ from typing import Any
 
 _TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"?|[][{},]|[^][{},"]+', re.DOTALL)
 """A string, a bracket, a comma, or the text between those."""
+
+_REPEATED_ITEM = re.compile(r"(?<![^,;| =\[])([^,;| =\[\]]+)(?:[,;| ] ?\1)+(?![^,;| \]])")
+
+
+def with_short_lists(masked: str) -> str:
+    """Keep only one of each run of equal items. The numbers and IDs in the text must already have been masked."""
+    return _REPEATED_ITEM.sub(r"\1", masked)
 
 
 def with_sorted_fields(text: str, key: Callable[[str], Any] = str) -> str:
