@@ -75,10 +75,9 @@ class GivenRun:
                 if self._target.oracles:
                     yield case
                 self._replay_members(finding)
-            elif _needs_slow_repeat(case):
-                to_repeat_slowly.append(case.messages)
-                yield case
             else:
+                if _needs_slow_repeat(case):
+                    to_repeat_slowly.append(case.messages)
                 yield case
         for messages in to_repeat_slowly:
             yield self._slow_version(messages)

@@ -36,10 +36,7 @@ def _lines(places: list[Place], reached: Collection[Place]) -> Lines:
         for line in range(first + 1, last + 1):
             around[line] = place
     code = starting.keys() | around.keys()
-    ran = set()
-    for line in code:
-        if around.get(line) in reached or any(place in reached for place in starting[line]):
-            ran.add(line)
+    ran = {line for line in code if around.get(line) in reached or any(place in reached for place in starting[line])}
     return Lines(frozenset(code), frozenset(ran))
 
 

@@ -30,6 +30,12 @@ LONGEST_JOINING = 1.5
 LONGEST_ROUND = 5.0
 """The maximum number of seconds to wait for a gossip round."""
 
+PROBE_INTERVAL = 0.25
+"""Seconds between two probes while a campaign waits. A shorter interval measures the lag better, but adds load."""
+
+CHECK_INTERVAL = 1.0
+"""Seconds between two runs of the user's check. Each run starts a process, but rarer runs notice a failure later."""
+
 BUSY = 0.4
 """A node counts as busy while it uses at least this fraction of a core."""
 

@@ -60,7 +60,7 @@ class Schedule:
         self.sent: dict[Deviation, None] = {}
         """An ordered set of the deviations that have been in a test."""
         self._stages = stages
-        self._room = max_deviations
+        self._max_deviations = max_deviations
         self._accepted: set[Deviation] = set()
         self._next_stage: dict[Deviation, Stage] = {}
         """Has an entry for each deviation that is still waiting."""
@@ -119,9 +119,8 @@ class Schedule:
             if deviation.life:
                 # These are derived again at every look at the node, whose name, address and values may have changed.
                 identity = deviation._replace(value=None, name="")
-            if self._room > 0 and identity not in self._accepted:
+            if len(self._accepted) < self._max_deviations and identity not in self._accepted:
                 self._accepted.add(identity)
-                self._room -= 1
                 self._start_at_first_stage(deviation)
 
     def repeat(self) -> None:

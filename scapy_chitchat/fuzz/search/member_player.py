@@ -15,13 +15,13 @@ import time
 from collections.abc import Callable
 
 from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure
+from scapy_chitchat.fuzz.oracles.delayed_failures import PROBE_INTERVAL, CostWatch, await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.life_cycle import generations_of, seconds_until_dead, step_messages
 from scapy_chitchat.fuzz.search.member_tests import AGE_TOLERANCE, FailedTest, NewKeysError, Test
 from scapy_chitchat.fuzz.search.members import MemberFactory
-from scapy_chitchat.fuzz.search.step_watcher import PROBE_INTERVAL, StepWatcher
+from scapy_chitchat.fuzz.search.step_watcher import StepWatcher
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
 from scapy_chitchat.fuzz.strategies.keys import MadeUpMember
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep

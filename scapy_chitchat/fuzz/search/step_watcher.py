@@ -18,9 +18,9 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.failure import Failure
-from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.life_cycle import seconds_until_dead
 from scapy_chitchat.fuzz.search.member_tests import NewKeysError, Test
@@ -28,12 +28,6 @@ from scapy_chitchat.fuzz.strategies.keys import MadeUpMember
 from scapy_chitchat.fuzz.strategies.life_kinds import LifeStep
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import LONG_WAIT, TimeUpError
-
-PROBE_INTERVAL = 0.25
-"""Seconds between two probes during a wait. A shorter interval measures the lag better, but adds load on the node."""
-
-CHECK_INTERVAL = 1.0
-"""Seconds between two runs of the user's check during a wait. Each run starts a process, so it is kept infrequent."""
 
 REPEAT_PATIENCE = 1.0
 """Once we have seen a hang or a failing check outlast the full patience, further ones only have to last this many
@@ -83,7 +77,7 @@ class StepWatcher:
         """The kinds of failure that have ended a test. These get less patience when they happen again."""
 
     def watch(
-        self, step: LifeStep, test: Test, members: Sequence[MadeUpMember], costs: CostWatch, lived: float
+        self, step: LifeStep, test: Test, members: Sequence[MadeUpMember], costs: waiting.CostWatch, lived: float
     ) -> StepResult:
         """Watch the node after a step's messages were sent. ``lived``: the seconds since the members joined."""
         if step is LifeStep.CHECK:
@@ -127,11 +121,11 @@ class StepWatcher:
         dying_seconds = 0.0
         if step in (LifeStep.DEATH, LifeStep.LAST_DEATH):
             dying_seconds = seconds_until_dead(len(members), lived)
-        failure = await_failure(self._target, dying_seconds, self._patience("silence"))
+        failure = waiting.await_failure(self._target, dying_seconds, self._patience("silence"))
 
         round_started = time.monotonic()
         if not failure:
-            failure = await_round(self._target, self._patience("silence"))
+            failure = waiting.await_round(self._target, self._patience("silence"))
         has_hung = failure is not None and failure.kind == "silence"
         if not has_hung:  # a hang would look like a very long round
             self.longest_round = max(self.longest_round, time.monotonic() - round_started)
@@ -153,15 +147,15 @@ class StepWatcher:
         started = time.monotonic()
         last_check = started
         while (remaining := started + seconds - time.monotonic()) > 0:
-            target.waiter.sleep(min(remaining, PROBE_INTERVAL))
+            target.waiter.sleep(min(remaining, waiting.PROBE_INTERVAL))
             lag = time.monotonic() - started
 
             if failure := target.failure(self._patience("silence")):
                 return failure, lag
 
             # Near the end of the wait, skip the check: ``watch`` is about to run it anyway.
-            is_check_due = time.monotonic() >= last_check + CHECK_INTERVAL
-            if is_check_due and remaining > CHECK_INTERVAL:
+            is_check_due = time.monotonic() >= last_check + waiting.CHECK_INTERVAL
+            if is_check_due and remaining > waiting.CHECK_INTERVAL:
                 if failure := self._run_user_check(step, test):
                     return failure, lag
                 last_check = time.monotonic()
@@ -174,7 +168,7 @@ class StepWatcher:
                 target.waiter.require_time()
         return None, seconds
 
-    def _find_hidden_failure(self, costs: CostWatch, test: Test) -> Failure | None:
+    def _find_hidden_failure(self, costs: waiting.CostWatch, test: Test) -> Failure | None:
         """Return the failure of a node that still answers, if there is one."""
         target = self._target
         if not target.launcher.command:

@@ -150,9 +150,8 @@ class StoredCaseSearch:
             trials = list(patient_trials(self._target, control))
             if control.startup == reproduced.startup and not pause_seconds(self._finding.messages):
                 del trials[1:]  # they only add an older node and longer pauses, and the failure needed neither
-            for trial in trials:
-                if trial.stored_case_fails():
-                    return False
+            if any(trial.stored_case_fails() for trial in trials):
+                return False
         return True
 
     def _accept(self, proven: CampaignFinding) -> None:
