@@ -18,6 +18,7 @@ import difflib
 import gzip
 import hashlib
 import lzma
+import math
 import os
 import re
 import shutil
@@ -31,7 +32,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from scapy_chitchat.capture.files.sources import is_capture
+from scapy_chitchat.capture.files.reader import first_time
 from tests.support import PCAPS
 from tools.checkouts import checkout, environment
 
@@ -86,7 +87,7 @@ class Run(NamedTuple):
 def runs(commands: Sequence[str], sources: Sequence[Path]) -> Iterator[Run]:
     """Yield a run for every combination of command and capture. ``sources`` can contain both files and folders."""
     files = {path.resolve() for source in sources for path in (source, *source.rglob("*"))}
-    captures = sorted(path for path in files if is_capture(str(path)))
+    captures = sorted(path for path in files if path.is_file() and math.isfinite(first_time(path)))
     if not captures:
         sys.exit(f"There are no captures in {', '.join(map(str, sources))}.")
     for command in commands:

@@ -28,7 +28,6 @@ from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.capture.datagrams import DatagramReader as DatagramReader
 from scapy_chitchat.capture.files.frame import Frame as Frame
 from scapy_chitchat.capture.files.reader import CaptureFile as CaptureFile
-from scapy_chitchat.capture.files.reader import in_time as in_time
 from scapy_chitchat.capture.files.sources import CaptureError, expand
 from scapy_chitchat.capture.files.sources import Source as Source
 from scapy_chitchat.capture.messages import CapturedMessage, read_messages

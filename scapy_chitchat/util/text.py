@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import codecs
+import json
 import re
 from collections.abc import Callable, Iterable, Sequence
 from fnmatch import fnmatchcase
@@ -48,15 +49,7 @@ def harmless_json(encoded: bytes) -> bytes:
 
 def _harmless_piece(piece: re.Match[bytes]) -> bytes:
     text = piece[0].decode()
-    return piece[0] if text.isprintable() else _with_escapes(text, _escaped_in_json).encode()
-
-
-def _escaped_in_json(char: str) -> str:
-    code = ord(char)
-    if code < 0x10000:
-        return f"\\u{code:04x}"
-    high, low = divmod(code - 0x10000, 0x400)  # JSON needs a UTF-16 surrogate pair
-    return f"\\u{0xD800 + high:04x}\\u{0xDC00 + low:04x}"
+    return piece[0] if text.isprintable() else _with_escapes(text, lambda char: json.dumps(char).strip('"')).encode()
 
 
 def counted(number: int, word: str, plural: str = "") -> str:

@@ -199,9 +199,12 @@ def test_keep_period_leaves_out_files_without_frames_in_the_period():
     ],
 )
 def test_nothing_found_says_what_the_captures_contain_instead(counters, ports, expected):
-    assert expected in CaptureSet(["good.pcap"], counters).nothing_found(ports)
+    captures = CaptureSet(["good.pcap"])
+    captures.counters = counters
+    assert expected in captures.nothing_found(ports)
 
 
 def test_nothing_found_prefers_the_counters_that_it_is_given():
-    captures = CaptureSet(["good.pcap"], Counters(frames=2))
+    captures = CaptureSet(["good.pcap"])
+    captures.counters.frames = 2
     assert "7 frames" in captures.nothing_found(counters=Counters(frames=7))

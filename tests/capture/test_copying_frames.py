@@ -9,9 +9,10 @@ import struct
 
 import pytest
 
-from scapy_chitchat.capture import CaptureFile, in_time
+from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files import pcapng
 from scapy_chitchat.capture.files.pcapng_options import read_options
+from scapy_chitchat.capture.files.reader import in_time
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support.capture_files import (
     APPLE_PROCESS_BLOCK,
@@ -130,7 +131,7 @@ def test_options_of_sections_interfaces_and_packets_are_copied_as_little_endian(
 
 def test_options_survive_merging_with_another_capture():
     sources = [io.BytesIO(pcap_bytes([])), io.BytesIO(with_every_option("<"))]
-    assert written(in_time(sources, CaptureFile)) == copied(with_every_option("<"))
+    assert written(in_time(dict(enumerate(sources)), CaptureFile, as_given=False)) == copied(with_every_option("<"))
 
 
 @both_byte_orders

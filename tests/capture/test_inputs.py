@@ -101,7 +101,7 @@ def test_each_file_and_each_run_of_packets_is_one_capture():
 
 def test_by_capture_divides_messages_by_the_capture_that_they_came_from():
     items = [syn_message(capture=1), syn_message(capture=0), syn_packet(), syn_message(capture=0)]
-    assert [len(source.frames) for source in as_sources("captures", items, by_capture=True)] == [3, 1]
+    assert [len(source.frames) for source in capture_names("captures", items, by_capture=True)] == [3, 1]
     assert [len(source.frames) for source in as_sources("captures", items)] == [4]
 
 

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.capture import CaptureFile, expand, in_time
+from scapy_chitchat.capture import CaptureFile, expand
+from scapy_chitchat.capture.files import reader
 from scapy_chitchat.capture.files.reader import merged
 from scapy_chitchat.capture.writing import CaptureWriter
 from tests.support import PCAPS
@@ -27,6 +28,10 @@ def capture(name, *, times):
     """Write a capture with a frame such as b"a.pcap@3" at each of these times, and return its name."""
     Path(name).write_bytes(timed_pcap_bytes([(time, f"{name}@{time}".encode()) for time in times]))
     return name
+
+
+def in_time(sources, read, *, as_given=False):
+    return reader.in_time(dict(enumerate(sources)), read, as_given=as_given)
 
 
 def read_frames(source):

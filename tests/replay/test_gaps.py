@@ -126,19 +126,19 @@ K1_AND_K2_ARE_LATE = [ack_with_keys(3, after=2), ack_with_keys(1, 2, 3), ack_wit
 def test_read_ahead_moves_late_keys_into_the_section_that_bridges_the_gap():
     filler, filled = fill(K1_AND_K2_ARE_LATE, read_ahead=True)
     assert filled == [ack_with_keys(1, 2, 3), ack_with_keys(1, 2, 3), ack_with_keys(4, after=3)]
-    assert (filler.renumbered, filler.lost) == ([], 0)
+    assert (filler.renumbered, len(filler.lost_keys)) == ([], 0)
 
 
 def test_late_keys_of_a_renamed_member_are_renumbered_without_read_ahead():
     filler, filled = fill(K1_AND_K2_ARE_LATE, is_renamed=True)
     assert versions_on_a_node(filled) == {"k3": 3, "k1": 4, "k2": 5, "k4": 6}
-    assert (filler.renumbered, filler.lost) == (["a"], 0)
+    assert (filler.renumbered, len(filler.lost_keys)) == (["a"], 0)
 
 
 def test_late_keys_of_a_member_with_its_real_id_are_lost_without_read_ahead():
     filler, filled = fill(K1_AND_K2_ARE_LATE)
     assert versions_on_a_node(filled) == {"k3": 3, "k4": 4}
-    assert (filler.renumbered, filler.lost) == ([], 2)
+    assert (filler.renumbered, len(filler.lost_keys)) == ([], 2)
 
 
 def test_late_key_with_the_same_version_as_an_earlier_set_max_version_is_lost():

@@ -73,7 +73,7 @@ def test_gate_accepts_every_form_of_host_once_it_is_moved(capture):
 def test_mapping_applies_to_a_value_even_if_nothing_else_changes(capture, addresses, value, moved):
     messages = Messages([capture([("k", value), ("host", "db")])], rewriting=Rewriting(addresses=addresses))
     assert pairs_in(messages) == [("k", moved), ("host", "db")]
-    assert not messages.unused
+    assert not messages.rewriter.unused
 
 
 def test_new_port_for_a_whole_ip_address_only_applies_to_members(capture):

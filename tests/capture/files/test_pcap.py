@@ -35,7 +35,7 @@ def test_frame_has_the_time_and_lengths_of_its_record(order, decimals):
 
 def test_header_without_records_has_a_link_type_but_no_frames():
     file = CaptureFile(io.BytesIO(pcap_header(ETHERNET)))
-    assert file.linktype == ETHERNET
+    assert file.feed.linktype == ETHERNET
     assert list(file) == []
 
 
@@ -48,7 +48,7 @@ def test_link_type_with_a_reserved_bit_is_refused(order, bit):
 
 @pytest.mark.parametrize("bit", range(26, 32))
 def test_link_type_may_describe_a_frame_check_sequence(bit):
-    assert CaptureFile(io.BytesIO(pcap_header(ETHERNET | 1 << bit))).linktype == ETHERNET
+    assert CaptureFile(io.BytesIO(pcap_header(ETHERNET | 1 << bit))).feed.linktype == ETHERNET
 
 
 def test_incomplete_file_header_raises_capture_error():

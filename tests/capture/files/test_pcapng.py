@@ -93,7 +93,7 @@ def test_frame_has_the_link_type_of_its_interface_and_the_file_that_of_the_first
     file = CaptureFile(io.BytesIO(HEADER + second_interface))
     (frame,) = file
     assert (frame.interface, frame.linktype) == (1, RAW_IP)
-    assert file.linktype == ETHERNET
+    assert file.feed.linktype == ETHERNET
 
 
 def test_packet_from_an_undeclared_interface_raises_capture_error():

@@ -167,8 +167,8 @@ def test_named_pipe_counts_as_a_pipe_and_has_no_size_or_position(fifo):
     assert is_pipe(fifo)
     write_soon(fifo, CAPTURE)
     with CaptureFile(fifo) as file:
-        assert file.size is None
-        assert file.position() == 0
+        assert file.feed.size is None
+        assert file.feed.position() == 0
 
 
 # --- read_messages ---

@@ -15,7 +15,6 @@ from scapy_chitchat.capture.files.sources import (
     CutOff,
     FramesInMemory,
     GeneratorSource,
-    is_capture,
     is_pipe,
     name_of,
     path_of,
@@ -59,11 +58,6 @@ def test_is_pipe_is_false_for_a_file_a_folder_or_a_missing_path(path):
     assert not is_pipe(path)
 
 
-def test_is_capture_is_only_true_for_a_file_that_starts_like_one():
-    paths = ["a.pcap", "notes.txt", "empty.pcap", "folder", "missing.pcap"]
-    assert [path for path in paths if is_capture(path)] == ["a.pcap"]
-
-
 def test_dash_reads_standard_input(monkeypatch):
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(CAPTURE)))
     assert [frame.data for frame in CaptureFile("-")] == [b"one", b"two"]
@@ -78,7 +72,7 @@ def test_closing_a_capture_file_leaves_the_callers_stream_open():
 def test_regular_file_has_a_size_and_a_position_for_progress_bars():
     with CaptureFile("a.pcap") as file:
         list(file)
-        assert file.size == file.position() == len(CAPTURE)
+        assert file.feed.size == file.feed.position() == len(CAPTURE)
 
 
 def test_regular_file_is_not_treated_as_a_pipe():

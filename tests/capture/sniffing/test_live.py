@@ -410,7 +410,7 @@ def test_removed_interface_ends_the_capture_with_a_failure(capture, removed_inte
 
 def test_removed_interface_does_not_hide_an_earlier_failure(capture, removed_interface):
     with capture.open([None]) as source:
-        source.reading_failed(CaptureError("--unwrap failed"))
+        source.failure = "--unwrap failed"
         list(source.frames())
     assert source.failure == "--unwrap failed"
 

@@ -12,7 +12,7 @@ from scapy_chitchat.cli.reading.captures import Sources
 def batch_sizes(capture):
     options = ReadOptions()
     output = Output(options)
-    sources = Sources([str(capture)], output.counters, as_given=False)
+    sources = Sources([str(capture)], as_given=False)
     return [len(batch.datagrams) for batch in parallel._batches(sources, output, options, unprinted=[])]
 
 
