@@ -9,7 +9,6 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
-from types import TracebackType
 from typing import Any, TypeAlias, TypeVar
 
 Address: TypeAlias = tuple[str, int] | tuple[str, int, int, int]
@@ -201,14 +200,13 @@ class Line(AbstractContextManager["Line"]):
     def receive(self) -> tuple[bytes, Address] | None:
         """Return the next datagram and its sender, or None if none is waiting. Raises OSError, as ``send`` does."""
         try:
-            data, sender = self._socket.recvfrom(LARGEST_DATAGRAM)
+            return self._socket.recvfrom(LARGEST_DATAGRAM)
         except BlockingIOError:
             self._forget_errors()
             return None
         except OSError:
             self._forget_errors()
             raise
-        return data, sender
 
     def _forget_errors(self) -> None:
         """Empty the socket's queue of errors. Otherwise, ``select`` would always report the socket as readable."""
@@ -225,7 +223,7 @@ class Line(AbstractContextManager["Line"]):
         """Close the UDP socket."""
         self._socket.close()
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
 
