@@ -70,10 +70,8 @@ def with_broken_blocks_shown(pkt: WirePacket) -> WirePacket:
     Scapy only prints ``fields``, and dissected blocks are in ``as_read``. If they end in unread bytes, that would hide
     the error, so this returns a clone that has them in ``fields``.
     """
-    if not pkt.as_read:
-        return pkt
     broken_blocks = {}
-    for name, (saved, _basis) in pkt.as_read.items():
+    for name, (saved, _basis) in (pkt.as_read or {}).items():
         if _ends_in_unread_bytes(saved) and pkt.getfieldval(name) is saved:
             broken_blocks[name] = saved
     if not broken_blocks:

@@ -13,6 +13,8 @@ from typing import Any
 from scapy.packet import NoPayload, Packet
 from scapy.volatile import VolatileValue
 
+from scapy_chitchat.wire.nesting import contains_instance
+
 
 def outcome(value: Any) -> Any:
     """Return one outcome of a random value. Any other value is returned as it is."""
@@ -24,9 +26,8 @@ def has_random_values(items: object) -> bool:
     if not isinstance(items, list) or not items:
         return False
     # Every build asks this about up to thousands of items, so test each distinct type once instead of each object.
-    item_types = set(map(type, items))
-    if not all(issubclass(item_type, Packet) for item_type in item_types):
-        if _has_random_type(item_types):
+    if not all(issubclass(item_type, Packet) for item_type in set(map(type, items))):
+        if contains_instance(items, VolatileValue):
             return True
         items = [item for item in items if isinstance(item, Packet)]
 
@@ -36,15 +37,11 @@ def has_random_values(items: object) -> bool:
         if not packet.explicit:
             values += packet.fields.values()
             values += packet.default_fields.values()
-    if values and _has_random_type(set(map(type, values))):
+    if values and contains_instance(values, VolatileValue):
         return True
 
     payloads = [item.payload for item in items if type(item.payload) is not NoPayload]
     return has_random_values(payloads)
-
-
-def _has_random_type(types: set[type]) -> bool:
-    return any(issubclass(value_type, VolatileValue) for value_type in types)
 
 
 def draw_items(items: Iterable[Any], share: bool = False) -> list[Any]:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 from scapy.packet import NoPayload, Packet
@@ -28,6 +29,11 @@ def wire_underlayer(pkt: Packet) -> WirePacket | None:
     """Return the chitchat layer directly below ``pkt``, if any. For the body of a message, that is its header."""
     below = pkt.underlayer
     return below if is_wire_packet(below) else None
+
+
+def contains_instance(items: Iterable[object], cls: type) -> bool:
+    """Return whether any item is an instance of ``cls``. Lists are long, so each distinct type is only tested once."""
+    return any(issubclass(item_type, cls) for item_type in set(map(type, items)))
 
 
 def count_items(items: list[Any]) -> int:
