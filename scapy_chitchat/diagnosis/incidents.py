@@ -18,6 +18,7 @@ from itertools import product
 from operator import attrgetter
 from typing import NamedTuple
 
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.episode import (
     DETECTION_LAG,
@@ -124,8 +125,6 @@ def _episode_severity(episode: Episode) -> Severity:
 
 # --- symptoms ---
 
-_SpansByNodeAndKind = Mapping[tuple[str, ProblemKind], Sequence[Span]]
-
 
 def _without_symptoms(episodes: Sequence[Episode]) -> list[Episode]:
     """Return the episodes that aren't explained by another one."""
@@ -137,7 +136,7 @@ def _without_symptoms(episodes: Sequence[Episode]) -> list[Episode]:
     return [episode for episode in episodes if not _is_symptom(episode, faults)]
 
 
-def _is_symptom(episode: Episode, faults: _SpansByNodeAndKind) -> bool:
+def _is_symptom(episode: Episode, faults: Mapping[tuple[str, ProblemKind], Sequence[Span]]) -> bool:
     """Return whether an episode's nodes had a fault that can cause it, for at least three quarters of its length."""
     if episode.ending in ("restarted", "gone") and _episode_severity(episode) == "note":
         return True  # Brief trouble just before a node exits is part of that exit.
@@ -190,10 +189,10 @@ def _group_by_fault(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
     Two episodes are repeats if they have the same kind and mostly the same nodes. Outages may also be of different
     kinds, if they have exactly the same nodes.
     """
-    partition = _UnionFind(len(episodes))
+    partition = _UnionFind(episodes)
     node_sets: defaultdict[ProblemKind, _NodeSets] = defaultdict(_NodeSets)
-    first_index: dict[tuple[str, frozenset[str]], int] = {}
-    for index, episode in enumerate(episodes):
+    first_episode: dict[tuple[str, frozenset[str]], Episode] = {}
+    for episode in episodes:
         if episode.spans:
             continue  # Its rule has already added up the repeats.
         family: str = "outage" if episode.kind in OUTAGES else episode.kind
@@ -202,13 +201,9 @@ def _group_by_fault(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
         for nodes in _identifying_nodes(episode):
             node_sets[episode.kind].add(nodes)
             for similar in node_sets[episode.kind].similar_to(nodes):
-                earlier = first_index.setdefault((family, similar), index)
-                partition.join(index, earlier)
-
-    groups: defaultdict[int, list[Episode]] = defaultdict(list)
-    for index, episode in enumerate(episodes):
-        groups[partition.root(index)].append(episode)
-    return groups.values()
+                earlier = first_episode.setdefault((family, similar), episode)
+                partition.join(episode, earlier)
+    return grouped(episodes, partition.root).values()
 
 
 def _identifying_nodes(episode: Episode) -> list[frozenset[str]]:
@@ -218,18 +213,18 @@ def _identifying_nodes(episode: Episode) -> list[frozenset[str]]:
 
 
 class _UnionFind:
-    """Disjoint sets of the numbers below ``size``. At first, each number is in a set of its own."""
+    """Disjoint sets of episodes. At first, each episode is in a set of its own."""
 
-    def __init__(self, size: int) -> None:
-        self._parents = list(range(size))
+    def __init__(self, episodes: Iterable[Episode]) -> None:
+        self._parents = {episode: episode for episode in episodes}
 
-    def root(self, number: int) -> int:
-        """Return the number that represents this number's set."""
-        while self._parents[number] != number:
-            number = self._parents[number]
-        return number
+    def root(self, episode: Episode) -> Episode:
+        """Return the episode that represents this episode's set."""
+        while self._parents[episode] is not episode:
+            episode = self._parents[episode]
+        return episode
 
-    def join(self, one: int, other: int) -> None:
+    def join(self, one: Episode, other: Episode) -> None:
         self._parents[self.root(one)] = self.root(other)
 
 

@@ -21,7 +21,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -43,13 +42,6 @@ _MAX_OUTLIERS = 3
 """How many nodes or pairs of nodes may be worse than the rest of a widespread series."""
 
 OutcomeTest = Callable[[Outcome], bool]
-
-
-class LinkDirection(NamedTuple):
-    """The node_ids of a sender and a receiver."""
-
-    source: str
-    destination: str
 
 
 class LinkCount(NamedTuple):
@@ -82,9 +74,9 @@ class Series(NamedTuple):
         return {name for link in self.failed for name in link.ends}
 
     @property
-    def directions(self) -> list[LinkDirection]:
-        """The direction of the requests on each failing link."""
-        return [LinkDirection(link.source, link.destination) for link in self.failed]
+    def directions(self) -> list[tuple[str, str]]:
+        """The sender and the receiver of the requests on each failing link."""
+        return [(link.source, link.destination) for link in self.failed]
 
     @property
     def failed_requests(self) -> list[Outcome]:
@@ -155,9 +147,9 @@ def ongoing_series(
     for group in _group_by_hub(list(failed), links):
         times = sorted(outcome.time for link in group.links for outcome in failed[link])
         patience = _patience(times)
-        since = _start_of_latest_run(times, now, patience)
+        since, last = union(zip(times, times, strict=True), gap=patience)[-1]  # the latest run of failures
         failure_count = sum(time >= since for time in times)
-        if failure_count < min_failures or times[-1] - since < min_length:
+        if now - last > patience or failure_count < min_failures or last - since < min_length:
             continue
 
         recent = {}
@@ -165,7 +157,7 @@ def ongoing_series(
             outcomes = [outcome for outcome in failed[link] if outcome.time >= since]
             if outcomes:
                 recent[link] = outcomes
-        yield Series(group.hubs, group.is_hub_to_blame, recent, since, times[-1], Failures(has_failed, patience))
+        yield Series(group.hubs, group.is_hub_to_blame, recent, since, last, Failures(has_failed, patience))
 
 
 def widespread_series(links: Sequence[Link], has_failed: OutcomeTest, *, min_length: int) -> Series | None:
@@ -265,12 +257,6 @@ def failures_by_link(links: Iterable[Link], has_failed: OutcomeTest) -> dict[Lin
         if outcomes:
             failed[link] = outcomes
     return failed
-
-
-def _start_of_latest_run(times: Sequence[int], now: int, patience: int) -> int:
-    """Return the first of the sorted ``times`` after their last long gap, or ``now`` if we are in such a gap."""
-    after_gaps = (later for earlier, later in pairwise([*times, now]) if later - earlier > patience)
-    return max(after_gaps, default=times[0])
 
 
 class _Group(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from operator import attrgetter
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from scapy_chitchat.cluster.base.units import MILLISECOND
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
@@ -27,25 +27,21 @@ Fate = Literal["lost", "unanswered", "large-lost", "unread"]
 """
 
 
-class Route(NamedTuple):
-    """Where the affected messages travel, as seen from the nodes that their links have in common."""
+def route(hubs: list[str], directions: Sequence[tuple[str, str]]) -> str:
+    """Say where the affected messages travel, given their senders and receivers and the nodes that they have in common.
 
-    hubs: list[str]
-    senders: set[str]
-    receivers: set[str]
-
-
-def _where(route: Route) -> str:
-    """Return ``from a to b``, ``between a and b`` for both directions, or ``among 5 nodes`` for all their links."""
-    hubs = side(route.hubs)
-    if len(route.hubs) > 1 and set(route.hubs) >= route.senders | route.receivers:
-        return f"among {hubs}"
-    peers = side(sorted(route.senders | route.receivers))
-    if route.senders and route.receivers:
-        return f"between {hubs} and {peers}"
-    if route.senders:
-        return f"from {peers} to {hubs}"
-    return f"from {hubs} to {peers}"
+    Return ``from a to b``, ``between a and b`` for both directions, or ``among 5 nodes`` for all their links.
+    """
+    senders = {source for source, destination in directions if destination in hubs}
+    receivers = {destination for _, destination in directions if destination not in hubs}
+    if len(hubs) > 1 and set(hubs) >= senders | receivers:
+        return f"among {side(hubs)}"
+    peers = side(sorted(senders | receivers))
+    if senders and receivers:
+        return f"between {side(hubs)} and {peers}"
+    if senders:
+        return f"from {peers} to {side(hubs)}"
+    return f"from {side(hubs)} to {peers}"
 
 
 def _with_evidence(text: str, counts: Sequence[LinkCount], failure: str = "got no answer", check: str = "") -> Words:
@@ -67,9 +63,8 @@ def ignored(counts: Sequence[LinkCount], episode: Episode) -> Words:
     return _with_evidence(f"{names(episode.nodes)} {does} not answer Syns from {senders}. {why}.", counts)
 
 
-def lost(rate: float, fate: Fate, route: Route, counts: Sequence[LinkCount], episode: Episode) -> Words:
+def lost(rate: float, fate: Fate, where: str, counts: Sequence[LinkCount], episode: Episode) -> Words:
     """Describe links on which the fraction ``rate`` of the requests got no answer."""
-    where = _where(route)
     are_being = tense(episode, "are being", "were")
     are = tense(episode, "are", "were")
     arrive = tense(episode, "arrive", "arrived")
@@ -84,27 +79,27 @@ def lost(rate: float, fate: Fate, route: Route, counts: Sequence[LinkCount], epi
     return _with_evidence(texts[fate], counts, check=_CHECK_MTU if fate == "large-lost" else "")
 
 
-def too_large(is_only_late: bool, route: Route, counts: Sequence[LinkCount], episode: Episode) -> Words:
+def too_large(is_only_late: bool, where: str, counts: Sequence[LinkCount], episode: Episode) -> Words:
     """Describe links on which only small messages get through promptly."""
     are_being = tense(episode, "are being", "were")
     get = tense(episode, "get", "got")
     if is_only_late:
-        text = f"Large messages {_where(route)} {are_being} delayed, while small ones {get} through on time."
+        text = f"Large messages {where} {are_being} delayed, while small ones {get} through on time."
         check = ""
     else:
-        text = f"Large messages {_where(route)} {are_being} lost, while small ones {get} through."
+        text = f"Large messages {where} {are_being} lost, while small ones {get} through."
         check = _CHECK_MTU
     return _with_evidence(text, counts, "were large and weren't answered promptly", check)
 
 
-def slow(median: int, usual: int, answers: Route, counts: Sequence[LinkCount], episode: Episode) -> Words:
+def slow(median: int, usual: int, where: str, counts: Sequence[LinkCount], episode: Episode) -> Words:
     """Describe a node or link whose ``median`` response time is far above the ``usual`` one."""
     if len(episode.nodes) == 1:
         answer = tense(episode, "answers", "answered")
         what = f"{names(episode.nodes)} {answer} slowly"
     else:
         are = tense(episode, "are", "were")
-        what = f"Answers {_where(answers)} {are} slow"
+        what = f"Answers {where} {are} slow"
     text = f"{what}: a median of {milliseconds(median)}, compared with {milliseconds(usual)} for other nodes."
     return _with_evidence(text, counts, "were slow", f"If distance doesn't explain this, check {CHECKS['slow']}.")
 

@@ -8,7 +8,6 @@ needs strong evidence to report a link, but weaker evidence doesn't mean that th
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable
 from heapq import nsmallest
 from itertools import pairwise
@@ -32,7 +31,7 @@ class EpisodeLog:
 
     def __init__(self) -> None:
         self._ongoing: _Ongoing = {}
-        self._ended: deque[Episode] = deque()
+        self._ended: list[Episode] = []
 
     @property
     def has_ongoing(self) -> bool:
@@ -46,7 +45,7 @@ class EpisodeLog:
         excess = len(self._ended) - _MAX_ENDED
         if excess > 0:
             shortest = set(nsmallest(excess, self._ended, key=lambda episode: episode.end - episode.since))
-            self._ended = deque(episode for episode in self._ended if episode not in shortest)
+            self._ended = [episode for episode in self._ended if episode not in shortest]
 
     def episodes(self, found: Iterable[Episode], facts: ClusterFacts) -> list[Episode]:
         """Return the past episodes, and those that the finders have ``found`` just now.
@@ -58,7 +57,7 @@ class EpisodeLog:
 
     def forget(self, before: int) -> None:
         """Forget the episodes that ended before this time."""
-        self._ended = deque(episode for episode in self._ended if episode.end >= before)
+        self._ended = [episode for episode in self._ended if episode.end >= before]
 
     def _compare(self, found: Iterable[Episode], facts: ClusterFacts) -> tuple[_Ongoing, list[Episode]]:
         """Return the episodes that are ongoing now, and those that have ended since the last poll."""

@@ -17,8 +17,6 @@ from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 
 Wording = Callable[[OutageHistory, Sequence[Outage], Episode], Words]
 """A function from outage_wording.py."""
-UnheardWording = Callable[[str, OutageHistory, Sequence[Outage], Episode], Words]
-"""``wording.not_heard`` or a variant of it. The first argument is the command to suggest."""
 
 
 class OutagePool:
@@ -84,14 +82,14 @@ class OutagePool:
         if not capturing:
             return episode
         unheard = sorted({outage.member.node_id for outage in uncaptured})
-        words = partial(wording.not_heard, command, self._history, uncaptured)
+        words = partial(wording.not_heard, self._history, uncaptured, command=command)
         return replace(episode, nodes=capturing, others=unheard, words=words)
 
     def claim_unheard(
-        self, outages: list[Outage], capturing: list[str], words: UnheardWording, *, severity: Severity
+        self, outages: list[Outage], capturing: list[str], words: Wording, *, severity: Severity
     ) -> Episode:
         """Claim the outages of nodes that the ``capturing`` nodes don't hear, in an episode about the latter."""
-        episode = self.claim(outages, partial(words, "state --wide"), kind="unreachable", severity=severity)
+        episode = self.claim(outages, words, kind="unreachable", severity=severity)
         return replace(episode, nodes=capturing, others=episode.nodes)
 
     def _includes_last_metastore(self, outages: Sequence[Outage]) -> bool:

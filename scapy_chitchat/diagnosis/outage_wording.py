@@ -98,16 +98,16 @@ def gone_or_replaced(_: OutageHistory, __: Sequence[Outage], episode: Episode) -
     )
 
 
-def not_heard(command: str, _: OutageHistory, outages: Sequence[Outage], episode: Episode) -> Words:
+def not_heard(_: OutageHistory, outages: Sequence[Outage], episode: Episode, command: str = "state --wide") -> Words:
     """Describe capturing nodes that lost touch with so many others that they may be cut off themselves."""
     has_not_heard = verb(episode, "has not heard/have not heard/did not hear")
     text = f"{names(episode.nodes)} {has_not_heard} from {names(episode.others)} for {_length(outages)}."
     return Words(text, [_no_heartbeat(episode.others)], Suggestion(command), EITHER_SIDE)
 
 
-def not_heard_or_replaced(command: str, history: OutageHistory, outages: Sequence[Outage], episode: Episode) -> Words:
+def not_heard_or_replaced(history: OutageHistory, outages: Sequence[Outage], episode: Episode) -> Words:
     """Describe a capturing node that doesn't hear its only peer, and is young enough to have replaced it."""
-    words = not_heard(command, history, outages, episode)
+    words = not_heard(history, outages, episode)
     return words._replace(check=f"{EITHER_SIDE} If the cluster has only one node, this may be a rollout.")
 
 

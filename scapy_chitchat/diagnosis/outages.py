@@ -167,25 +167,29 @@ class OutageRules:
 
     def _repeated_restarts(self) -> Iterator[Episode]:
         """Report all the nodes that keep restarting as one episode."""
-        faults = self._repeated_faults(outcome="restarted", group_by=attrgetter("member.node_id"))
-        if faults:
-            yield self._claim_faults(faults, kind="restarted", words=wording.restarted_often)
+        by_node = attrgetter("member.node_id")
+        return self._repeated_exits("restarted", by_node, wording.restarted_often, kind="restarted")
 
     def _repeated_replacements(self) -> Iterator[Episode]:
         """Report all the roles whose nodes keep being replaced as one episode."""
-        faults = self._repeated_faults(outcome="replaced", group_by=self._role_of)
-        if faults:
-            yield self._claim_faults(faults, kind="removed", words=wording.replaced_often)
+        return self._repeated_exits("replaced", self._role_of, wording.replaced_often, kind="removed")
 
-    def _repeated_faults(self, outcome: OutageEnd, group_by: Callable[[Outage], Hashable]) -> list[RepeatedExits]:
-        """Group the outages with this outcome by node or by role, and return the groups that are worth reporting."""
+    def _repeated_exits(
+        self, outcome: OutageEnd, group_by: Callable[[Outage], Hashable], words: Wording, *, kind: ProblemKind
+    ) -> Iterator[Episode]:
+        """Group the outages with this outcome by node or by role, and claim the groups that are worth reporting."""
         gone = grouped(self._pool.unclaimed("gone"), group_by)
         faults = []
         for subject, recovered in grouped(self._pool.unclaimed(outcome), group_by).items():
             exits = RepeatedExits(recovered, gone[subject], self._damage, self._now)
             if exits.is_fault and self._affects_period(exits):
                 faults.append(exits)
-        return faults
+        if not faults:
+            return
+        outages = [outage for fault in faults for outage in fault.recovered + fault.down_again]
+        severity: Severity = "problem" if any(fault.is_urgent for fault in faults) else "warning"
+        episode = self._pool.claim_series(outages, words, kind=kind, severity=severity)
+        yield replace(episode, until=None) if any(fault.is_ongoing for fault in faults) else episode
 
     def _affects_period(self, exits: RepeatedExits) -> bool:
         """Return whether any of the exits is in the period, or they came before it and haven't stopped."""
@@ -193,14 +197,6 @@ class OutageRules:
             return True
         _, period_end = self._period
         return exits.is_ongoing and exits.recovered[-1].since <= period_end
-
-    def _claim_faults(self, faults: list[RepeatedExits], kind: ProblemKind, words: Wording) -> Episode:
-        outages = [outage for fault in faults for outage in fault.recovered + fault.down_again]
-        severity: Severity = "problem" if any(fault.is_urgent for fault in faults) else "warning"
-        episode = self._pool.claim_series(outages, words, kind=kind, severity=severity)
-        if any(fault.is_ongoing for fault in faults):
-            return replace(episode, until=None)
-        return episode
 
     def _slow_restarts(self) -> Iterator[Episode]:
         """Warn about restarts that took long, or that didn't increase the generation_id."""

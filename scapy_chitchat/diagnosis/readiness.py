@@ -27,6 +27,8 @@ from scapy_chitchat.diagnosis.incidents import OUTAGES
 from scapy_chitchat.diagnosis.problem import Severity
 from scapy_chitchat.diagnosis.roles import STEADY, Roles
 
+READINESS_KEYS = ("readiness", "ingester.status")
+"""The keys in which a Quickwit node says whether it can do its job."""
 SLOW_START = 20 * SECOND
 """How long a starting node may be NOT_READY without a note. Quickwit needs 2 to 5 s, so this leaves a wide margin."""
 _LONG_NOT_READY = 30 * SECOND

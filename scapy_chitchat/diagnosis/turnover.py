@@ -110,9 +110,8 @@ class Turnover:
         leftovers = self._leftovers(chain.from_iterable(joiners.values()))
         self._match_role(UNKNOWN, leftovers)
 
-        self._candidates = joiners.copy()
+        self._candidates = joiners | {UNKNOWN: leftovers}
         """For each role, the joiners that may have replaced its leavers."""
-        self._candidates[UNKNOWN] = leftovers
 
     def count(self, leavers: Sequence[Lifetime]) -> RoleCount:
         """Return the totals for the role of these leavers, over the time that they and their successors span."""

@@ -324,9 +324,8 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
     except (OverflowError, ValueError, OSError):
         return f"{nanoseconds / SECOND:.3f}"
     milliseconds = nanoseconds % SECOND // 10**6
-    if zone == "local":
-        return f"{date:{_DATE}}.{milliseconds:03d}"
-    return f"{date:{_DATE}}.{milliseconds:03d}Z"
+    suffix = "" if zone == "local" else "Z"
+    return f"{date:{_DATE}}.{milliseconds:03d}{suffix}"
 
 
 def generation_text(generation_id: int) -> str:

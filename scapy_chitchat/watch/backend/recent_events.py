@@ -6,16 +6,15 @@ from __future__ import annotations
 from scapy_chitchat.analysis.event_log import Entry, Log
 from scapy_chitchat.analysis.formatting.events import is_old_value
 from scapy_chitchat.cluster import Event
+from scapy_chitchat.diagnosis.readiness import READINESS_KEYS
 
 _KEY_CHANGES = frozenset(("changed", "deleted"))
 _ROUTINE_KINDS = _KEY_CHANGES | {"collected", "propagated", "inapplicable", "not-captured"}
-_READINESS_KEYS = ("readiness", "ingester.status")
-"""The keys in which a Quickwit node says whether it can do its job."""
 
 
 def is_readiness_change(event: Event) -> bool:
     """Return whether an event is about a Quickwit node becoming ready, or ceasing to be."""
-    return event.event in _KEY_CHANGES and event.key in _READINESS_KEYS
+    return event.event in _KEY_CHANGES and event.key in READINESS_KEYS
 
 
 def is_routine(event: Event) -> bool:
