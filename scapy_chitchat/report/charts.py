@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from functools import reduce
 from typing import TypeVar
 
 import msgspec
@@ -178,10 +179,7 @@ def _axis(bins: Bins[Sample] | Bins[list[int]] | Bins[DigestSize], clock: Clock)
 
 def _phi(phi: PhiSamples, former: Collection[ChitchatId], names: Names, clock: Clock) -> PhiChart:
     samples = [sample or Sample() for sample in phi.samples.all()]
-    peaks: dict[ChitchatId, float] = {}
-    for sample in samples:
-        for subject, largest in sample.largest.items():
-            peaks[subject] = max(largest, peaks.get(subject, 0.0))
+    peaks = reduce(Sample.merge, samples, Sample()).largest
     worst = {}
     for subject in _largest(peaks, peaks, MAX_SIDE):
         worst[names.number(subject)] = _tenths(sample.highest(subject, phi.phi_threshold) for sample in samples)

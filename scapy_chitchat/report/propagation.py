@@ -86,8 +86,3 @@ class ChangeTimes:
             self.recent[event.node_id, event.generation_id, event.version] = Spread(seconds, event.last)
             if len(self.recent) > _MAX_RECENT:
                 del self.recent[next(iter(self.recent))]
-
-    @property
-    def everywhere(self) -> int:
-        """Return how many versions have spread."""
-        return sum(self.counts)

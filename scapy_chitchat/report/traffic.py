@@ -3,15 +3,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from functools import lru_cache
 from operator import attrgetter
-from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.sections import delta_of, digest_of, keys_of
 from scapy_chitchat.report.bins import Bins, count_bounded
 from scapy_chitchat.util.text import printable
@@ -27,29 +24,6 @@ _OTHER_KEYS = "other keys"
 """The name under which all remaining prefixes are counted."""
 
 _MAX_RECEIVERS = 1000  # addresses that are counted for each kind of error or warning
-
-
-class MessageFigures(NamedTuple):
-    """The figures of one message that the report counts."""
-
-    type: str
-    """One of TYPES."""
-    protocol_version: int = 0
-    digest_entries: int = 0
-    key_sizes: Sequence[tuple[str, int]] = ()
-    """The key of each key-value, and the bytes of key and value."""
-    findings: Sequence[Finding] = ()
-
-
-def figures_of(message: CapturedMessage) -> MessageFigures:
-    """Return what the report counts of a message: type, protocol version, sizes, and the errors and warnings in it."""
-    # Decode a copy. The engine holds on to the original for a while, and decoded records take a lot of memory.
-    message = CapturedMessage(message.datagram, message.limit)
-    record, findings = message.message, message.findings
-    if record is None:
-        return MessageFigures(message._kind, findings=findings)
-    sizes = [(op.key, _length(op.key) + _length(op.value)) for op in keys_of(delta_of(record))]
-    return MessageFigures(record.type, record.version, len(digest_of(record)), sizes, findings)
 
 
 def _length(text: str) -> int:
@@ -95,33 +69,35 @@ class Traffic:
         self.digests: Bins[DigestSize] = Bins(start, DigestSize, lambda *sizes: max(sizes, key=attrgetter("size")))
         """The largest Syn of each bin."""
         self.bytes = 0
-        self.prefixes: dict[str, PrefixTotals] = {}
+        self.prefixes: defaultdict[str, PrefixTotals] = defaultdict(PrefixTotals)
         self.findings: dict[str, FindingCount] = {}
         """By the code of the error or warning."""
 
-    def add(self, message: CapturedMessage, time: int, figures: MessageFigures) -> None:
-        """Count a message at ``time``, in nanoseconds since 1970. ``figures``: what ``figures_of`` decoded from it."""
+    def add(self, message: CapturedMessage, time: int) -> None:
+        """Count a message at ``time``, in nanoseconds since 1970."""
+        # Decode a copy. The engine holds on to the original for a while, and decoded records take a lot of memory.
+        message = CapturedMessage(message.datagram, message.limit)
+        record = message.message
+        kind = message._kind if record is None else record.type
         size = message.wire_length
         self.bytes += size
-        self.types.at(time)[TYPES.index(figures.type)] += 1
-        for code in dict.fromkeys(finding.code for finding in figures.findings):
+        self.types.at(time)[TYPES.index(kind)] += 1
+        for code in dict.fromkeys(finding.code for finding in message.findings):
             count = self.findings.setdefault(code, FindingCount(message.frame))
             count.messages += 1
             count_bounded(count.receivers, message.destination, _MAX_RECEIVERS)
-        if figures.type == "Syn":
+        if kind == "Syn":
             largest = self.digests.at(time)
             if size > largest.size:
                 largest.size = size
-                largest.entries = figures.digest_entries
-                largest.protocol_version = figures.protocol_version
-        for key, key_size in figures.key_sizes:
-            prefix = key_prefix(key)
-            if prefix not in self.prefixes:
-                if len(self.prefixes) >= MAX_PREFIXES:
-                    prefix = _OTHER_KEYS
-                self.prefixes.setdefault(prefix, PrefixTotals())
+                largest.entries = len(digest_of(record))
+                largest.protocol_version = 0 if record is None else record.version
+        for op in keys_of(delta_of(record)):
+            prefix = key_prefix(op.key)
+            if prefix not in self.prefixes and len(self.prefixes) >= MAX_PREFIXES:
+                prefix = _OTHER_KEYS
             totals = self.prefixes[prefix]
-            totals.size += key_size
+            totals.size += _length(op.key) + _length(op.value)
             totals.key_values += 1
 
     def largest_digest(self) -> DigestSize:

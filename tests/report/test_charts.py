@@ -12,7 +12,6 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report import charts
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples
-from scapy_chitchat.report.traffic import figures_of
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.scripted_gossip import A, B, ScriptedGossip
 
@@ -68,7 +67,7 @@ def statistics_with_traffic_at(seconds):
     collected = Collected(0, PHI_THRESHOLD)
     for second in seconds:
         for message in gossip.sent:
-            collected.traffic.add(message, second * SECOND, figures_of(message))
+            collected.traffic.add(message, second * SECOND)
     return collected
 
 

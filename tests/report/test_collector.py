@@ -52,7 +52,7 @@ def test_change_times_keeps_2000_keys_but_counts_every_change():
         times.changed(event("changed", generation_id=1, version=version, key=f"key-{version}"))
         times.propagated(event("propagated", generation_id=1, version=version, seconds=0.1, last="bob"))
     assert len(times.keys) == 2000
-    assert times.everywhere == 2002
+    assert sum(times.counts) == 2002
     assert times.last == {"bob": 2002}
 
 

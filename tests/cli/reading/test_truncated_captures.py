@@ -13,7 +13,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.metrics.tally import Tally
-from scapy_chitchat.report.traffic import TYPES, Traffic, figures_of
+from scapy_chitchat.report.traffic import TYPES, Traffic
 from tests.support.capture_files import pcap_header, pcap_record_at
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
@@ -118,7 +118,7 @@ def test_report_counts_truncated_messages_as_valid_and_at_their_wire_size(captur
     messages = list(read_messages(capture_pair.truncated))
     traffic = Traffic(messages[0].nanoseconds)
     for message in messages:
-        traffic.add(message, message.nanoseconds, figures_of(message))
+        traffic.add(message, message.nanoseconds)
     assert sum(counts[TYPES.index("refused")] for counts in traffic.types.all() if counts) == 0
     assert traffic.bytes == bytes_on_the_wire(capture_pair)
 
