@@ -222,7 +222,8 @@ def test_node_problems_gauge_only_names_nodes_with_an_ongoing_problem(story_scra
     ("alive", "dead", "state"), [(0, 0, "unknown"), (1, 0, "alive"), (0, 1, "dead"), (3, 1, "alive"), (2, 2, "dead")]
 )
 def test_member_is_alive_only_if_a_majority_of_observers_say_so(alive, dead, state):
-    assert state_of(NodeFigures("node", alive=alive, dead=dead, behind=0, behind_in_all=0, phi=None)) == state
+    node = NodeFigures("node", alive=alive, dead=dead, behind=0, behind_in_all=0, phi=None)
+    assert state_of(node, now=node.heard + 60 * 10**9, interval=10**9) == state
 
 
 def test_versions_behind_counts_the_versions_that_observers_are_missing():

@@ -3,11 +3,12 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable
 
 from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.util.text import counted, natural_order, printable
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, number_cell, row, time_cell
@@ -43,21 +44,17 @@ _MESSAGE_STYLES = {"Syn": "bold", "BadCluster": colors.RED, "refused": colors.RE
 
 def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: NodeNames) -> list[TableRow]:
     """Return a row for each peer that recently exchanged messages with the node at ``address``."""
-    counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    last: dict[str, int] = {}
-    for message in recent:
-        if address in (message.source, message.destination):
-            peer = message.destination if message.source == address else message.source
-            count = counts[peer]
-            count["messages"] += 1
-            count["bytes"] += message.wire_length
-            count[message._kind] += 1
-            last[peer] = message.datagram.nanoseconds
+    own = (message for message in recent if address in (message.source, message.destination))
+    by_peer = grouped(own, lambda message: message.destination if message.source == address else message.source)
     rows = []
-    for peer in sorted(counts, key=lambda peer: natural_order(names.at(peer))):
-        numbers = (number_cell(counts[peer][heading]) for heading in _COUNTS)
+    for peer in sorted(by_peer, key=lambda peer: natural_order(names.at(peer))):
+        exchanged = by_peer[peer]
+        counts = Counter(message._kind for message in exchanged)
+        counts.update(messages=len(exchanged), bytes=sum(message.wire_length for message in exchanged))
+        numbers = (number_cell(counts[heading]) for heading in _COUNTS)
+        last = time_cell(exchanged[-1].datagram.nanoseconds, clock)
         full_name = printable(f"{names.by_address.get(peer, '')} {peer}")
-        rows.append(row((peer,), names.at(peer), *numbers, time_cell(last[peer], clock), unshortened=full_name))
+        rows.append(row((peer,), names.at(peer), *numbers, last, unshortened=full_name))
     return rows
 
 

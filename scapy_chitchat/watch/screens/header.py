@@ -3,13 +3,13 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
 from rich.text import Text
 
 from scapy_chitchat.analysis.conditions import Members
 from scapy_chitchat.analysis.conditions.status import Condition, Status
+from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util.text import counted, printable, without_middle
 from scapy_chitchat.watch.backend.snapshot import ClusterView
@@ -55,14 +55,9 @@ def _name(cluster: ClusterView, max_length: int) -> str:
 def _member_counts(members: Members, room: int) -> Text:
     """Return a text such as ``7 members: 1 gone, 6 NOT_READY``, with as many conditions as fit, worst first."""
     statuses = sorted((member.status() for member in members.current()), key=lambda status: status.rank)
-    counts: Counter[str] = Counter()
-    color_of: dict[str, str] = {}
-    for status in statuses:
-        word = _group_of(status)
-        counts[word] += 1
-        color_of.setdefault(word, colors.of_status(status))
+    groups = grouped(statuses, _group_of)
     total = counted(len(statuses), "member")
-    parts = [Text(f"{count:,} {word}", color_of[word]) for word, count in counts.items()]
+    parts = [Text(f"{len(group):,} {word}", colors.of_status(group[0])) for word, group in groups.items()]
     for shown in range(len(parts), 0, -1):
         text = Text.assemble(f"{total}: ", Text(", ").join(parts[:shown]), ", …" if shown < len(parts) else "")
         if text.cell_len <= room:

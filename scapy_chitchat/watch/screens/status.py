@@ -23,14 +23,13 @@ def capture_notices(snapshot: Snapshot) -> list[str]:
 
 def playback_state(snapshot: Snapshot, speed: float | None, *, is_paused: bool) -> Text:
     """Return the start of the status line. ``speed`` is None for live traffic."""
-    is_live = speed is None
     if snapshot.seeking:
         return Text(" seeking ", colors.badge(colors.TEXT))
     if snapshot.ended:
         return Text(" end of the capture ", colors.badge(colors.DIM))
     if is_paused:
         return Text(" paused ", colors.badge(colors.AMBER))
-    return Text(" live " if is_live else f" playing at {speed:g}x ", colors.badge(colors.BLUE))
+    return Text(" live " if speed is None else f" playing at {speed:g}x ", colors.badge(colors.BLUE))
 
 
 def status_line(snapshot: Snapshot, playback: Text, clock: Clock, source: str, width: int) -> Text:
