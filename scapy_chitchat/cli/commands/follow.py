@@ -14,8 +14,8 @@ from typing import Annotated, ClassVar
 
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.events import quoted
-from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, lacks, start_text
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
+from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, lacks
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock, generation_text
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.cli.common import console, counted
@@ -187,7 +187,7 @@ def _brief_observer_names(step: Step) -> list[str]:
 
 
 def _full_name(generation: ChitchatId) -> str:
-    return f"{name_in_table(generation.node_id)} (generation {start_text(generation.generation_id)})"
+    return f"{name_in_table(generation.node_id)} (generation {generation_text(generation.generation_id)})"
 
 
 COMMAND = Command(

@@ -7,8 +7,8 @@ from itertools import takewhile
 
 from scapy_chitchat.analysis.conditions import MemberHistory
 from scapy_chitchat.analysis.conditions.status import Condition, Status
-from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
-from scapy_chitchat.analysis.formatting.times import SECOND
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count
+from scapy_chitchat.analysis.formatting.times import SECOND, generation_text
 from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 from scapy_chitchat.records.identity import id_of
@@ -84,7 +84,7 @@ def _member_row(node: NodeState, index: int, cluster: ClusterView, views: ViewsI
         number_cell(node.heartbeat_rate if _is_beating(node, status, cluster) else None, ".1f"),
         printable(node.gossip_advertise_addr),
         names.within("; ".join(filter(None, details))),
-        Cell(start_text(node.generation_id), node.generation_id),
+        Cell(generation_text(node.generation_id), node.generation_id),
         style=color if is_suspect or _colors_whole_row(status) else "",
         unshortened=printable(node.node_id),
     )

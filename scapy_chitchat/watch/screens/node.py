@@ -5,7 +5,8 @@ from __future__ import annotations
 
 from rich.text import Text
 
-from scapy_chitchat.analysis.formatting.nodes import key_count, start_text
+from scapy_chitchat.analysis.formatting.nodes import key_count
+from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.identity import ChitchatId, id_of
@@ -32,7 +33,7 @@ class NodeScreen(TableScreen):
         node = next((node for node in cluster.state.nodes if id_of(node) == self.generation), None)
         identity = Text.assemble(
             (printable(self.generation.node_id), "bold"),
-            (f"  {printable(self.address)}  generation {start_text(self.generation.generation_id)}", colors.DIM),
+            (f"  {printable(self.address)}  generation {generation_text(self.generation.generation_id)}", colors.DIM),
         )
         if node is None:
             condition = Text("not in the cluster at this time", colors.DIM)
