@@ -51,7 +51,7 @@ class FollowOptions(FileOptions, Times, DetectorOptions):
     PANEL: ClassVar[str] = FILTERS
     node: Node = ()
     cluster: ClusterId = ()
-    last: Annotated[int, Option("--last N", "Only show the last N versions.", min=1, panel=OUTPUT)] = 1000
+    last: Annotated[int, Option("--last N", "Only show the last N versions.", min=1, max=None, panel=OUTPUT)] = 1000
     json: Json = False
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Annotated, ClassVar, cast, get_args
 
 from scapy_chitchat.analysis.formatting.times import Zone
-from scapy_chitchat.cli.common import MAX_OPTION_VALUE, WrongUsage
+from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.shared import OUTPUT
 from scapy_chitchat.cluster import Settings
@@ -58,8 +58,6 @@ class DetectorOptions:
         Option(
             "--interval SECONDS",
             "The time between gossip rounds. By default, it is measured from the traffic.",
-            min=0,
-            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     initial_interval: Annotated[
@@ -68,23 +66,19 @@ class DetectorOptions:
             "--initial-interval SECONDS",
             "The heartbeat interval that the failure detector assumes at first. The default is 5, unless it can be "
             "measured from the traffic.",
-            min=0,
-            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     phi_threshold: Annotated[
-        float, Option("--phi-threshold PHI", "A node is considered dead when its phi exceeds this.", min=0)
+        float, Option("--phi-threshold PHI", "A node is considered dead when its phi exceeds this.", max=None)
     ] = 8.0
     sampling_window: Annotated[
-        int, Option("--sampling-window N", "How many heartbeat intervals the failure detector keeps.", min=1)
+        int, Option("--sampling-window N", "How many heartbeat intervals the failure detector keeps.", min=1, max=None)
     ] = 1000
     dead_grace: Annotated[
         float,
         Option(
             "--dead-grace SECONDS",
             "How long a dead node is remembered. By default, this is measured from the traffic.",
-            min=0,
-            max=MAX_OPTION_VALUE,
         ),
     ] = 0.0
     rules: Annotated[

@@ -4,14 +4,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from typing import Annotated, ClassVar
 
-from scapy_chitchat.cli.common import MAX_OPTION_VALUE, WrongUsage
+from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.replay.pace import SLOWEST, BitRate, Pace
-
-_speed_option = partial(Option, min=SLOWEST, max=MAX_OPTION_VALUE)
 
 
 @dataclass(frozen=True)
@@ -20,10 +17,10 @@ class TcpreplayOptions:
 
     PANEL: ClassVar[str] = "As in tcpreplay"
     topspeed: Annotated[bool, Option("-t, --topspeed", "The same as --asap --no-window.")] = False
-    pps: Annotated[float | None, _speed_option("-p, --pps N", "The same as --rate.")] = None
-    mbps: Annotated[float | None, _speed_option("-M, --mbps N", "Send N megabits per second.")] = None
-    multiplier: Annotated[float | None, _speed_option("-x, --multiplier N", "The same as --speed.")] = None
-    limit: Annotated[int | None, Option("-L, --limit N", "Stop after N messages.", min=1, max=MAX_OPTION_VALUE)] = None
+    pps: Annotated[float | None, Option("-p, --pps N", "The same as --rate.", min=SLOWEST)] = None
+    mbps: Annotated[float | None, Option("-M, --mbps N", "Send N megabits per second.", min=SLOWEST)] = None
+    multiplier: Annotated[float | None, Option("-x, --multiplier N", "The same as --speed.", min=SLOWEST)] = None
+    limit: Annotated[int | None, Option("-L, --limit N", "Stop after N messages.", min=1)] = None
     preload: Annotated[bool, Option("-K, --preload-pcap", "Has no effect, because caching is automatic.")] = False
     quiet: Annotated[bool, Option("-q, --quiet", "Don't show the progress line.")] = False
 
