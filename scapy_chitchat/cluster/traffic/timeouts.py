@@ -23,7 +23,7 @@ class RequestTimeouts:
     """A queue of the recent requests in all clusters, including those that have already been answered."""
 
     def __init__(self) -> None:
-        self._queue: deque[tuple[int, Delivered, Pair]] = deque()
+        self._queue: deque[tuple[int, Delivered, Pair]] = deque(maxlen=_MAX_REQUESTS)
         """(due time, request, pair), in the order in which the requests were sent."""
         self.next_due: float = inf
         """When the oldest request is due."""
@@ -34,8 +34,6 @@ class RequestTimeouts:
         if timeout < _MIN_TIMEOUT:  # faster than max()
             timeout = _MIN_TIMEOUT
         self._queue.append((request.time + timeout, request, pair))
-        if len(self._queue) > _MAX_REQUESTS:
-            self._queue.popleft()
         self.next_due = self._queue[0][0]
 
     def requests(self) -> list[Delivered]:
