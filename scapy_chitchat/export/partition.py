@@ -44,29 +44,17 @@ def _kinds(table: str, names: Sequence[str]) -> dict[str, Kind]:
     return {name: kinds[name] for name in names}
 
 
+_COPIED_FROM_MESSAGE = ("message", "frame", "time", "cluster_id", "source", "destination")
+"""The columns that digest entries, operations and findings copy from their message."""
+
 # The groups of columns that are deduplicated together. A row is a tuple of their values, in this order.
 _ERROR_COLUMNS = ("error", "error_offset", "error_stream", "error_text", "error_detail")
 _CONTENTS = _kinds("messages", ("cluster_id", "version", "type", *_ERROR_COLUMNS))
 _ENDPOINTS = _kinds("messages", ("source", "destination", "tunnel"))
 _GENERATION = _kinds("digest_entries", ("node_id", "generation_id", "gossip_advertise_addr"))
-_OPERATION = _kinds(
-    "operations",
-    (
-        "op",
-        *_GENERATION,
-        "last_gc_version",
-        "from_version_excluded",
-        "key",
-        "value",
-        "version",
-        "status",
-        "max_version",
-    ),
-)
+_NOT_DEDUPLICATED = (*_COPIED_FROM_MESSAGE, "position")
+_OPERATION = {column.name: column.kind for column in TABLES["operations"] if column.name not in _NOT_DEDUPLICATED}
 _FINDING = _kinds("findings", ("code", "severity", "offset", "stream", "text", "detail"))
-
-_COPIED_FROM_MESSAGE = ("message", "frame", "time", "cluster_id", "source", "destination")
-"""The columns that digest entries, operations and findings copy from their message."""
 
 NO_ERROR: tuple[object, ...] = (None,) * len(_ERROR_COLUMNS)
 """The values of the error columns for a valid message."""
@@ -340,17 +328,12 @@ class PartitionRows:
         Don't add rows to this object afterwards, because the batches share its memory.
         """
         if self.events:
-            yield "events", _batch("events", self.events.columns())
+            yield "events", pa.RecordBatch.from_pydict(self.events.columns(), SCHEMAS["events"])
         if not self.messages:
             return
         messages = self.messages.columns()
-        yield "messages", _batch("messages", messages)
+        yield "messages", pa.RecordBatch.from_pydict(messages, SCHEMAS["messages"])
         lists = {"digest_entries": self.entries, "operations": self.operations, "findings": self.findings}
         for table, rows in lists.items():
             if rows:
-                yield table, _batch(table, rows.columns(messages))
-
-
-def _batch(table: str, columns: dict[str, pa.Array]) -> pa.RecordBatch:
-    schema = SCHEMAS[table]
-    return pa.RecordBatch.from_arrays([columns[name] for name in schema.names], schema=schema)
+                yield table, pa.RecordBatch.from_pydict(rows.columns(messages), SCHEMAS[table])
