@@ -74,14 +74,12 @@ class SelectedValues:
         self._unsent_messages = 0
 
     def see(
-        self, delta: Sequence[DeltaItem], new_id: Callable[[ChitchatId], ChitchatId], *, messages_to_send: int = 0
+        self, delta: Sequence[DeltaItem], new_id: Callable[[ChitchatId], ChitchatId], *, messages_to_send: int
     ) -> None:
         """Add a captured delta, which is about to be sent in this many messages. ``new_id`` renames its members."""
         self._record_pending()
         self._pending = [(new_id(id_of(section.node)), section) for section in sections(delta)]
         self._unsent_messages += messages_to_send
-        if not messages_to_send:
-            self._record_pending()
 
     def note_sent(self) -> None:
         """Note that one message has been sent."""

@@ -19,8 +19,8 @@ MEMBER_NAME = "a (127.0.0.9:7280, 1)"
 def recording_of(*messages):
     recording = RecordingChannel(Mock())
     for message in messages:
+        recording.selected.see(getattr(message, "delta", ()), new_id=lambda member: member, messages_to_send=1)
         recording.send(outgoing(encode(message)))
-        recording.selected.see(getattr(message, "delta", ()), new_id=lambda member: member)
     return recording
 
 
@@ -83,8 +83,9 @@ def test_edit_is_an_ignored_value_even_if_the_original_was_renumbered():
 
 
 def test_unsent_value_is_reported_if_the_node_has_another_with_the_same_version():
-    recording = recording_of(member_syn())
-    recording.selected.see(ack_with_keys(3).delta, new_id=lambda member: member)  # as if filling a gap had dropped it
+    recording = RecordingChannel(Mock())
+    recording.selected.see(ack_with_keys(3).delta, new_id=lambda member: member, messages_to_send=1)
+    recording.send(outgoing(encode(member_syn())))  # as if filling a gap had dropped the key
     (line,) = recording.ignored_values(node_with(KeyValue("k3", "other", version=3)))
     assert "k3=v with version 3" in line
 
