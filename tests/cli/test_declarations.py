@@ -89,7 +89,7 @@ OPTIONS_WITH_SEVERAL_MEANINGS = {
     "--force": "overwrite a file that we didn't write, or an earlier export",
     "-i --interface": "where to capture, or where to send",
     "--json": "one line per item, or a single report from fuzz run",
-    "-l -q -t": "as in tcpdump, or as in tcpreplay",
+    "-l -p -q -t -x": "as in tcpdump, or as in tcpreplay",
     "--limit": "items in a tree, or rows in a table",
     "-o --output": "optional for the dissector and for findings, but required for a report or an export",
     "--port": "a filter, or the port that the dissector registers",
