@@ -74,8 +74,7 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
             if options.json:
                 sys.stdout.buffer.write(step.as_json() + b"\n")
             else:
-                was_cut = print_step(step, reader.clock(options.zone))
-                is_shortened = is_shortened or was_cut
+                is_shortened |= print_step(step, reader.clock(options.zone))
         if is_shortened:
             console().print(f"Some rows are shortened. To see them in full, add {PAGER}", style="dim")
         sys.stdout.flush()

@@ -95,8 +95,7 @@ def show_with_workers(
 
 def _print_batch(batch: DatagramBatch, text: bytes) -> None:
     """Print a batch's messages, and then its errors. Each error is removed, so that it can't be reported twice."""
-    for piece in _pieces(text):
-        sys.stdout.buffer.write(piece)
+    sys.stdout.buffer.writelines(_pieces(text))
     while batch.errors:
         sys.stdout.flush()
         complain(batch.errors.pop(0))
