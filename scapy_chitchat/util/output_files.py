@@ -39,12 +39,12 @@ _MAX_LINKS = 40  # as many as Linux follows
 
 
 @contextmanager
-def naming(path: FilePath) -> Iterator[None]:
-    """Add ``path`` to any OSError in the ``with`` block that doesn't name a file, such as a full disk."""
+def naming(path: FilePath, *hidden_names: str) -> Iterator[None]:
+    """Make an OSError in the ``with`` block name ``path`` if it has no file name, or has one of ``hidden_names``."""
     try:
         yield
     except OSError as error:
-        if error.filename is not None or error.errno is None:
+        if error.errno is None or error.filename not in (None, *hidden_names):
             raise
         raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None
 
@@ -153,19 +153,16 @@ def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     unfinished = os.path.join(folder, f"_{name[:50]}-{os.urandom(8).hex()}{UNFINISHED}")
     mode = 0o600 if os.path.exists(target) else 0o666  # the old file may be private
     try:
-        with open(unfinished, "x+b", opener=lambda name, flags: os.open(name, flags, mode)) as file:
-            yield file
-            file.flush()
-            can_rename = _copy_metadata(file.fileno(), target)
-            os.fsync(file.fileno())  # otherwise a power cut after the rename can leave an empty file
-            if not can_rename:
-                _copy(file, path)
-        if can_rename:
-            _rename(unfinished, target, path)
-    except OSError as error:
-        if error.errno is None or error.filename not in (None, unfinished, target):
-            raise
-        raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None  # name the user's path
+        with naming(path, unfinished, target):
+            with open(unfinished, "x+b", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+                yield file
+                file.flush()
+                can_rename = _copy_metadata(file.fileno(), target)
+                os.fsync(file.fileno())  # otherwise a power cut after the rename can leave an empty file
+                if not can_rename:
+                    _copy(file, path)
+            if can_rename:
+                _rename(unfinished, target, path)
     finally:
         with suppress(OSError):
             os.unlink(unfinished)

@@ -447,6 +447,6 @@ def test_listening_names_the_interfaces_and_ports(capture, interfaces, ports, ex
 )
 def test_title_names_the_interface_that_dumpcap_chose(capture, requested, reported, expected):
     capture.backend = Mock(CapturingProgram, program="dumpcap", linktype=RAW_IP, reported_interfaces=reported)
-    capture.backend.configure_mock(news=list, dropped=lambda: 0)
+    capture.backend.configure_mock(delay=0, news=list, dropped=lambda: 0)
     with capture.open(interfaces=[requested]) as source:
         assert source.title == f"{expected} through dumpcap"
