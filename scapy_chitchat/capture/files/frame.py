@@ -63,4 +63,5 @@ class RemarkedFrame(Frame):
     """A frame that has remarks or process descriptions. These are ignored when frames are compared."""
 
     remarks: Remarks
-    processes: Processes
+    processes = Processes()
+    """Empty, unless the frame comes from a pcapng file."""

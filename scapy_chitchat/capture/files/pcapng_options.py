@@ -34,10 +34,6 @@ _FIRST_LOCAL_CODE = 0x8000
 _MAX_SIZE = 0xFFFF
 
 
-def _unchanged(value: bytes) -> bytes:
-    return value
-
-
 def _swap_number(value: bytes) -> bytes:
     return value[::-1]
 
@@ -76,8 +72,8 @@ class OptionRule(NamedTuple):
 
     min_size: int = 0
     max_size: int = _MAX_SIZE
-    swap: Callable[[bytes], bytes] = _unchanged
-    """Converts the value from big-endian to little-endian."""
+    swap: Callable[[bytes], bytes] | None = None
+    """Converts the value from big-endian to little-endian. None if it's the same in both."""
     may_repeat: bool = False
 
 
@@ -176,7 +172,7 @@ def copyable_options(data: bytes, order: str, rules: OptionRules) -> bytes:
         if code in seen and not rule.may_repeat:
             continue
         seen.add(code)
-        copied.append(encode_option(code, rule.swap(value) if order == ">" else value))
+        copied.append(encode_option(code, rule.swap(value) if order == ">" and rule.swap else value))
     return b"".join(copied)
 
 

@@ -180,14 +180,12 @@ def pppoe(data: bytes, offset: int) -> NextHeader | None:
 def mpls(data: bytes, offset: int) -> NextHeader | Guess:
     """Read a stack of MPLS labels. An IP packet or an Ethernet frame (a pseudowire) follows."""
     labels = []
-    while True:
+    for _ in limited_steps():
         (entry,) = struct.unpack_from(">I", data, offset)
         labels.append(str(entry >> 12))
         offset += 4
         if entry & 0x100:  # bottom of the stack
             break
-        if len(labels) == MAX_STEPS:
-            raise TooDeep
     text = f"mpls {'/'.join(labels)}"
     # MPLS doesn't say what it carries. The first four bits are the IP version, 0 for a pseudowire's control word, or
     # just the start of a MAC address, which can look like either.
