@@ -33,7 +33,8 @@ class MetricsExporter:
         self._say = say
         self._per_node = per_node
         self._sightings = Sightings(live=True)
-        self._tally = Tally(poll)
+        self._tally = Tally()
+        self._tally.start_with(poll)
         self._overflow_said = False
         self.url = server.url
 

@@ -120,13 +120,10 @@ class DurationHistogram:
 
 
 class Tally:
-    """Passes messages to the cluster engine, and counts them and the resulting events for the exporter.
+    """Passes messages to the cluster engine, and counts them and the resulting events for the exporter."""
 
-    ``poll`` gets the engine after each message, to tell it what a probe has learned.
-    """
-
-    def __init__(self, poll: Poll | None = None) -> None:
-        self._poll = poll
+    def __init__(self) -> None:
+        self._poll: Poll | None = None
         self._start_engine()
         self.labels = ClusterLabels()
         self.traffic = {kind: TypeTraffic() for kind in (*MessageType.__members__, UNREADABLE)}
@@ -149,6 +146,11 @@ class Tally:
         self._last: CapturedMessage | None = None
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         self._last_forget_time = 0
+
+    def start_with(self, poll: Poll | None) -> None:
+        """Start with a new engine, which ``poll`` gets after each message, to tell it what a probe has learned."""
+        self._poll = poll
+        self._start_engine()
 
     def _start_engine(self) -> None:
         self.cluster = Cluster()
