@@ -55,10 +55,7 @@ class DetectorOptions:
     PANEL: ClassVar[str] = "Node settings"
     interval: Annotated[
         float,
-        Option(
-            "--interval SECONDS",
-            "The time between gossip rounds. By default, it is measured from the traffic.",
-        ),
+        Option("--interval SECONDS", "The time between gossip rounds. By default, it is measured from the traffic."),
     ] = 0.0
     initial_interval: Annotated[
         float,
@@ -77,8 +74,7 @@ class DetectorOptions:
     dead_grace: Annotated[
         float,
         Option(
-            "--dead-grace SECONDS",
-            "How long a dead node is remembered. By default, this is measured from the traffic.",
+            "--dead-grace SECONDS", "How long a dead node is remembered. By default, this is measured from the traffic."
         ),
     ] = 0.0
     rules: Annotated[
