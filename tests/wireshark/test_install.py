@@ -47,7 +47,8 @@ def test_install_ends_by_suggesting_the_compiled_dissector():
 def test_foreign_chitchat_lua_is_kept_without_force(command, tmp_path):
     foreign = tmp_path / FILE_NAME
     foreign.write_text("-- mine")
-    assert "--force" in error_of("wireshark", command, "--folder", tmp_path)
+    result = run("wireshark", command, "--folder", tmp_path)
+    assert (result.returncode, "--force" in result.stderr) == (2, True)
     assert foreign.read_text("utf-8") == "-- mine"
 
 
