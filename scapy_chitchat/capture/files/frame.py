@@ -64,4 +64,4 @@ class RemarkedFrame(Frame):
 
     remarks: Remarks
     processes = Processes()
-    """Empty, unless the frame comes from a pcapng file."""
+    """Empty, unless the frame comes from a pcapng file. All other frames share this default, so never add to it."""

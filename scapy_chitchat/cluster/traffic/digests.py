@@ -103,7 +103,9 @@ _REPLICA_COLUMNS = ("heartbeats", "gc_versions", "max_versions", "patience", "ju
 class Replicas(NumberColumns):
     """The numbers of an observer's replicas, by subject.
 
-    Two more columns record when the failure detector can skip a subject (see nodes/failure_detector.py).
+    Running the failure detector for every subject in every round would be slow, so two more columns record when it can
+    be skipped. If a subject is sure to stay alive for 8 s after a heartbeat, its ``patience`` is 8 s. Each new
+    heartbeat then just moves ``judge_after`` to 8 s later, and the detector only runs once that time has passed.
     """
 
     __slots__ = ("judge_after", "order", "patience")
