@@ -91,6 +91,11 @@ def test_findings_checks_every_message_of_a_template(template, codes):
     assert [finding.code for finding in findings(IP(dst="127.0.0.0/8") / UDP() / template)] == codes
 
 
+def test_findings_does_not_vouch_for_a_template_without_messages():
+    with pytest.raises(ValueError, match="has no messages"):
+        findings(Chitchat(version=9) / ChitchatSyn(cluster_id=[]))
+
+
 def test_findings_refuses_a_template_that_would_take_hours():
     with pytest.raises(ValueError, match="template for more than 1,000 messages"):
         findings(Chitchat() / ChitchatSyn(digest=[NodeDigest(ip="127.0.0.0/8")]))
