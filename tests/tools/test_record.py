@@ -4,6 +4,7 @@
 Next to the capture, it writes the *truth*: a log of what was done to the nodes, and what they reported.
 """
 
+import time
 from collections import Counter
 
 import pytest
@@ -12,6 +13,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.records.classes import KeyValueOp
 from tests.support.judging.traffic import time_of
+from tests.support.peers import RunningNodes
 from tests.support.programs import needs_peer, needs_programs
 from tests.support.releases import NEWEST
 from tests.support.truth import read_truth
@@ -68,8 +70,20 @@ class TestWithRealNodes:
         _killed_at, paused_at, woken_at = (action["t"] for action in truth.actions)
         send_times = [time_of(message) for message in read_messages(capture) if message.source == NODE_1]
         assert min(send_times) < paused_at
-        assert [time for time in send_times if paused_at + 0.01 < time < woken_at] == []
+        assert [sent_at for sent_at in send_times if paused_at + 0.01 < sent_at < woken_at] == []
         assert max(send_times) > woken_at
+
+    def test_slow_start_does_not_shorten_the_scenario(self, tmp_path, monkeypatch):
+        def start_slowly(*arguments):
+            time.sleep(1)
+            return RunningNodes(*arguments)
+
+        monkeypatch.setattr("tools.recording.recorder.RunningNodes", start_slowly)
+        scenario = Scenario([on_loopback(NEWEST, NEWEST)], steps=[Step(at=1, do="kill", node="node-1")], changes=0)
+        truth = record_with_truth(scenario, tmp_path / "slow.pcap", seconds=1.5)
+        (kill,) = truth.actions
+        last_start = max(details["started"] for details in truth.runs.values())
+        assert kill["t"] - last_start > 0.9
 
     @needs_programs("nft")
     def test_cut_off_node_still_answers_but_gets_no_answers(self, tmp_path):
@@ -83,6 +97,14 @@ class TestWithRealNodes:
         answers_by_sender = Counter(message.source for message in during_cut if message.message.type != "Syn")
         assert answers_by_sender[NODE_1] > 3
         assert answers_by_sender[NODE_0] == 0
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_seeds_of_a_built_in_scenario_are_its_own_nodes(name):
+    """A node tries one random seed per round, so missing seeds can keep it alone for most of a short recording."""
+    nodes = [node for end in SCENARIOS[name].ends for node in end]
+    addresses = {node.get("advertise", node["listen"]) for node in nodes}
+    assert {seed for node in nodes for seed in node["seeds"]} <= addresses
 
 
 @pytest.mark.parametrize(

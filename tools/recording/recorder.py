@@ -57,10 +57,10 @@ class Recorder:
     def run(self, seconds: float) -> None:
         """Run the scenario for the given time, and then log each node's full state."""
         scenario = self._scenario
-        self._start_time = time.monotonic()
         for name in self._nodes:
             if name not in scenario.late_starters():
                 self._start(name)
+        self._start_time = time.monotonic()  # a slow start on a busy machine mustn't use up the scenario's time
 
         for step in scenario.steps:
             self._schedule(step.at, self._perform, step)

@@ -40,7 +40,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An action to perform on one node at a given time."""
 
     at: float
-    """The time in seconds since the start of the recording."""
+    """The time in seconds, counted from when the initial nodes are all running."""
     do: Action
     node: str
     direction: Literal["from", "to"] = "from"

@@ -38,15 +38,15 @@ def on_loopback(*versions: str, cluster: str = "prod", first: int = 0, **setting
     return nodes
 
 
-def on_link(number: int, version: str, protocol: int) -> Node:
-    """Return a node with the address 10.77.0.<number>, for scenarios that use a veth pair."""
+def on_link(number: int, version: str, protocol: int, *, node_count: int) -> Node:
+    """Return the node at 10.77.0.<number>, for scenarios that use a veth pair. All the other nodes are its seeds."""
     return {
         "version": version,
         "protocol": protocol,
         "node_id": f"node-{number}",
         "listen": f"10.77.0.{number}:7280",
         "cluster_id": "prod",
-        "seeds": [f"10.77.0.{other}:7280" for other in (1, 2, 3, 4) if other != number],
+        "seeds": [f"10.77.0.{other}:7280" for other in range(1, node_count + 1) if other != number],
     }
 
 
@@ -99,8 +99,8 @@ BASIC = {
     "bad-cluster": Scenario([[*on_loopback("0.11", "0.11"), *on_loopback("0.11", cluster="other", first=2)]]),
     "mixed-fragmented": Scenario(
         [
-            [on_link(1, "0.10", 0), on_link(3, "0.13", 1)],
-            [on_link(2, "0.13", 0), on_link(4, "0.13", 1)],
+            [on_link(1, "0.10", 0, node_count=4), on_link(3, "0.13", 1, node_count=4)],
+            [on_link(2, "0.13", 0, node_count=4), on_link(4, "0.13", 1, node_count=4)],
         ],
         steps=[step for number in range(1, 5) for step in large_keys(f"node-{number}", count=3, size=3000, at=0)],
         changes=1,
@@ -112,7 +112,7 @@ _TUNNELS: tuple[Literal["vxlan", "geneve"], ...] = ("vxlan", "geneve")
 
 TUNNELLED: dict[str, Scenario] = {
     kind: Scenario(
-        [[on_link(1, "0.13", 1)], [on_link(2, "0.13", 1)]],
+        [[on_link(1, "0.13", 1, node_count=2)], [on_link(2, "0.13", 1, node_count=2)]],
         steps=[step for number in (1, 2) for step in large_keys(f"node-{number}", count=4, size=3000, at=1)],
         changes=1,
         tunnel=kind,
