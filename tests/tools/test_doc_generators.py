@@ -17,7 +17,7 @@ from tools.reference.public_names import Name
         pytest.param([Name("Answer")], "Answer cannot be imported", id="not importable"),
         pytest.param([Name("fuzz.case"), Name("fuzz.Case")], "share the anchors", id="only differ in case"),
         pytest.param([Name("fuzz.Target", "ask_about")], "'View'", id="undocumented type of a member"),
-        pytest.param([Name("fuzz.targets.port.free_address")], "'Address'", id="undocumented return type"),
+        pytest.param([Name("fuzz.targets.port.free_addresses")], "'Address'", id="undocumented return type"),
         pytest.param([Name("net.targets.split_target")], "'TargetError'", id="undocumented exception"),
     ],
 )

@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.oracles.costs import Costs
 from scapy_chitchat.fuzz.oracles.generations import OwnGeneration, Strangers
 from scapy_chitchat.fuzz.oracles.neighbours import Neighbours
 from scapy_chitchat.fuzz.oracles.witness import Witness
-from scapy_chitchat.fuzz.targets.port import free_address
+from scapy_chitchat.fuzz.targets.port import free_addresses
 from scapy_chitchat.fuzz.targets.target import Oracle, Target
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.util.arguments import check_number
@@ -43,7 +43,6 @@ def watched_target(
     """
     check_number("nodes", nodes, 1, whole=True)
     target = Target(address, command, cluster_id, patience, all_oracles(), allow_remote=allow_remote)
-    target.neighbours = [
-        Target(free_address(target.launcher.address), command, name=f"neighbour-{number}") for number in range(1, nodes)
-    ]
+    addresses = free_addresses(target.launcher.address)
+    target.neighbours = [Target(next(addresses), command, name=f"neighbour-{number}") for number in range(1, nodes)]
     return target

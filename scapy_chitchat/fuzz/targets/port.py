@@ -8,8 +8,10 @@ process or one of its descendants. If it never has, we assume that a proxy liste
 from __future__ import annotations
 
 import errno
+import random
 import socket
 import time
+from collections.abc import Iterator
 from ipaddress import ip_address
 
 from scapy_chitchat.fuzz.process import Process, TargetDownError
@@ -22,6 +24,9 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 RELEASE_SECONDS = 5.0
 """The longest time that a node may take to release its port after its command has ended."""
+
+NODE_PORTS = range(10_000, 20_000)
+"""The ports that we choose for nodes. A new socket could take an ephemeral port while its node isn't running."""
 
 
 class NodePort:
@@ -40,7 +45,7 @@ class NodePort:
         """Raise TargetDownError if the port is in use. A node that was just stopped gets some time to release it."""
         grace_period = RELEASE_SECONDS if self._was_used else 0.0
         deadline = time.monotonic() + grace_period
-        while self._is_taken():
+        while _is_taken(self._address):
             if time.monotonic() >= deadline:
                 raise self._taken_error()
             time.sleep(0.002)
@@ -60,17 +65,6 @@ class NodePort:
             raise self._taken_error()
         self.is_indirect = not self._was_direct
         process.is_wrapper = not own or process.has_children()
-
-    def _is_taken(self) -> bool:
-        """Test the port by binding it, which also detects sockets on 0.0.0.0 or ::, and those with SO_REUSEPORT."""
-        with socket.socket(socket.AF_INET6 if ":" in self._address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:
-            try:
-                test.bind(self._address)
-            except OSError as error:
-                if error.errno == errno.EACCES:  # a privileged port, which the node may still be allowed to use
-                    return bool(sockets_at(self._address))
-                return error.errno == errno.EADDRINUSE
-        return False
 
     def _taken_error(self) -> TargetDownError:
         address = join_address(*self._address[:2])
@@ -96,12 +90,26 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
     return address
 
 
-def free_address(address: Address) -> Address:
-    """Return an address on the same host with an unused port."""
-    with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as unused:
-        unused.bind((address[0], 0, *address[2:]))
-        free: Address = unused.getsockname()
-        return free
+def free_addresses(address: Address) -> Iterator[Address]:
+    """Yield other addresses on the same host, each with a different unused port. Raises TargetDownError at the end."""
+    # With the shared generator, parallel tests that set the same seed would choose the same ports.
+    for port in random.Random().sample(NODE_PORTS, len(NODE_PORTS)):
+        candidate = (address[0], port, *address[2:])
+        if candidate != address and not _is_taken(candidate):
+            yield candidate
+    raise TargetDownError(f"all UDP ports from {NODE_PORTS[0]} to {NODE_PORTS[-1]} are in use: free one for each node")
+
+
+def _is_taken(address: Address) -> bool:
+    """Test the port by binding it, which also detects sockets on 0.0.0.0 or ::, and those with SO_REUSEPORT."""
+    with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:
+        try:
+            test.bind(address)
+        except OSError as error:
+            if error.errno == errno.EACCES:  # a privileged port, which the node may still be allowed to use
+                return bool(sockets_at(address))
+            return error.errno == errno.EADDRINUSE
+    return False
 
 
 def is_reachable(address: Address) -> bool:

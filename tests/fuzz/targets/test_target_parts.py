@@ -13,12 +13,12 @@ from scapy_chitchat.fuzz import TargetDownError
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.targets.classifier import Classifier
 from scapy_chitchat.fuzz.targets.launcher import Launcher
-from scapy_chitchat.fuzz.targets.port import free_address
 from scapy_chitchat.fuzz.targets.prober import Prober
 from scapy_chitchat.fuzz.targets.sockets import TargetSockets
 from scapy_chitchat.fuzz.targets.starter import Starter
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError, Waiter
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support.peers import free_port
 from tests.support.systems import needs_spawn
 from tests.support.waiting import TIMEOUT
 
@@ -27,7 +27,7 @@ PANIC = "thread 'main' panicked at src/a.rs:7:1:\nno slots"
 
 @needs_spawn
 def test_launcher_fills_in_placeholders_and_notices_an_exit():
-    launcher = Launcher(free_address(("127.0.0.1", 0)), "echo {node_id} joins {seed}", name="first")
+    launcher = Launcher(("127.0.0.1", free_port()), "echo {node_id} joins {seed}", name="first")
     launcher.launch(seed="second")
     launcher.process.wait(TIMEOUT)
     assert launcher.has_crashed()
