@@ -17,7 +17,7 @@ from ipaddress import ip_address
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.queues import listens_for_all, sockets_at
-from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
+from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of, is_here
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.wire.protocol import UDP_PORTS
@@ -26,7 +26,7 @@ RELEASE_SECONDS = 5.0
 """The longest time that a node may take to release its port after its command has ended."""
 
 NODE_PORTS = range(10_000, 20_000)
-"""The ports that we choose for nodes. A new socket could take an ephemeral port while its node isn't running."""
+"""The ports that we choose for nodes. They aren't ephemeral, so a new socket can't get one while its node is down."""
 
 
 class NodePort:
@@ -91,7 +91,9 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
 
 
 def free_addresses(address: Address) -> Iterator[Address]:
-    """Yield other addresses on the same host, each with a different unused port. Raises TargetDownError at the end."""
+    """Yield other addresses on the same host, each with its own unused port. Raises TargetDownError if none is left."""
+    if not is_here(address):
+        raise TargetDownError(f"{address[0]} isn't on this machine, so we can't find free ports there: use one node")
     # With the shared generator, parallel tests that set the same seed would choose the same ports.
     for port in random.Random().sample(NODE_PORTS, len(NODE_PORTS)):
         candidate = (address[0], port, *address[2:])
