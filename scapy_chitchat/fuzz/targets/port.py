@@ -17,7 +17,7 @@ from ipaddress import ip_address
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.queues import listens_for_all, sockets_at
-from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of, is_here
+from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.wire.protocol import UDP_PORTS
@@ -45,7 +45,7 @@ class NodePort:
         """Raise TargetDownError if the port is in use. A node that was just stopped gets some time to release it."""
         grace_period = RELEASE_SECONDS if self._was_used else 0.0
         deadline = time.monotonic() + grace_period
-        while _is_taken(self._address):
+        while self._is_taken():
             if time.monotonic() >= deadline:
                 raise self._taken_error()
             time.sleep(0.002)
@@ -65,6 +65,12 @@ class NodePort:
             raise self._taken_error()
         self.is_indirect = not self._was_direct
         process.is_wrapper = not own or process.has_children()
+
+    def _is_taken(self) -> bool:
+        error = _bind_error(self._address)
+        if error == errno.EACCES:  # a privileged port, which the node may still be allowed to use
+            return bool(sockets_at(self._address))
+        return error == errno.EADDRINUSE
 
     def _taken_error(self) -> TargetDownError:
         address = join_address(*self._address[:2])
@@ -92,26 +98,21 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
 
 def free_addresses(address: Address) -> Iterator[Address]:
     """Yield other addresses on the same host, each with its own unused port. Raises TargetDownError if none is left."""
-    if not is_here(address):
-        raise TargetDownError(f"{address[0]} isn't on this machine, so we can't find free ports there: use one node")
-    # With the shared generator, parallel tests that set the same seed would choose the same ports.
-    for port in random.Random().sample(NODE_PORTS, len(NODE_PORTS)):
+    for port in random.Random().sample(NODE_PORTS, len(NODE_PORTS)):  # unaffected by a test's random.seed()
         candidate = (address[0], port, *address[2:])
-        if candidate != address and not _is_taken(candidate):
+        if candidate != address and not _bind_error(candidate):
             yield candidate
-    raise TargetDownError(f"all UDP ports from {NODE_PORTS[0]} to {NODE_PORTS[-1]} are in use: free one for each node")
+    raise TargetDownError(f"can't bind {address[0]}:{NODE_PORTS[0]}-{NODE_PORTS[-1]}: free a port, or use a local IP")
 
 
-def _is_taken(address: Address) -> bool:
-    """Test the port by binding it, which also detects sockets on 0.0.0.0 or ::, and those with SO_REUSEPORT."""
+def _bind_error(address: Address) -> int | None:
+    """Try to bind a port, and return the errno. This also detects sockets on 0.0.0.0 or ::, or with SO_REUSEPORT."""
     with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:
         try:
             test.bind(address)
         except OSError as error:
-            if error.errno == errno.EACCES:  # a privileged port, which the node may still be allowed to use
-                return bool(sockets_at(address))
-            return error.errno == errno.EADDRINUSE
-    return False
+            return error.errno
+    return None
 
 
 def is_reachable(address: Address) -> bool:
