@@ -26,7 +26,7 @@ RELEASE_SECONDS = 5.0
 """The longest time that a node may take to release its port after its command has ended."""
 
 NODE_PORTS = range(10_000, 20_000)
-"""The ports that we choose for nodes. They aren't ephemeral, so a new socket can't get one while its node is down."""
+"""The ports that we choose for nodes. By default they aren't ephemeral, so new sockets don't take a stopped node's."""
 
 
 class NodePort:
@@ -102,7 +102,7 @@ def free_addresses(address: Address) -> Iterator[Address]:
         candidate = (address[0], port, *address[2:])
         if candidate != address and not _bind_error(candidate):
             yield candidate
-    raise TargetDownError(f"can't bind {address[0]}:{NODE_PORTS[0]}-{NODE_PORTS[-1]}: free a port, or use a local IP")
+    raise TargetDownError(f"can't bind ports {NODE_PORTS[0]}-{NODE_PORTS[-1]}: free one, or check that the IP is local")
 
 
 def _bind_error(address: Address) -> int | None:
