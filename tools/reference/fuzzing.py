@@ -307,7 +307,8 @@ def _sections_on_setups() -> Iterator[str]:
     yield paragraph(
         """To see whether [corrupt state](#state-checks) spreads from one node to others, start a cluster with
         `--nodes`. Only the first node receives the cases. The others join it through `{seed}`, which stands for the
-        address of a seed node and has nothing to do with the fuzzer's random seed."""
+        address of a seed node and has nothing to do with the fuzzer's random seed. The other nodes listen on free ports
+        between 10000 and 19999."""
     )
     yield CLUSTER_EXAMPLE
     yield "## Coverage-guided fuzzing"
