@@ -17,6 +17,8 @@ ETHERNET_HARDWARE, LOOPBACK_HARDWARE = 1, 772
 """Results of ``hardware``."""
 BARE_HARDWARE = (512, 519, 65534)
 """The results for interfaces whose frames begin with the IP header: PPP, raw IP, and tun or WireGuard."""
+IP_TUNNEL_HARDWARE = (768, 769, 776)
+"""The results for IPIP, ip6tnl and SIT. Their captured frames begin with the inner IP header."""
 
 
 def hardware(name: str) -> int:

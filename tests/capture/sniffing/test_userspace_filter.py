@@ -5,7 +5,7 @@ Only the first fragment of a datagram has ports, so the filter has to remember i
 """
 
 import pytest
-from scapy.layers.inet import IP, UDP, IPOption_Router_Alert
+from scapy.layers.inet import IP, TCP, UDP, IPOption_Router_Alert
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrDestOpt, IPv6ExtHdrFragment, IPv6ExtHdrHopByHop, PadN
 from scapy.layers.l2 import ARP, GRE, Dot1Q, Ether
 
@@ -48,6 +48,7 @@ def selected(port_filter, *frames):
 @pytest.mark.parametrize(
     "headers",
     [
+        pytest.param(ETHER / IPV4, id="IPv4"),
         pytest.param(VLAN / IPV4, id="VLAN"),
         pytest.param(VLAN / IP(src="10.0.0.1", dst="10.0.0.2", options=[IPOption_Router_Alert()]), id="IPv4 options"),
         pytest.param(ETHER / IPV6, id="IPv6"),
@@ -64,9 +65,19 @@ def test_packet_is_selected_by_its_source_or_destination_port(port_filter, heade
     assert selected(port_filter, incoming, other, outgoing) == [incoming, outgoing]
 
 
-def test_unfragmented_ipv4_is_not_checked_again_after_the_kernels_filter(port_filter):
-    frame = frame_of(ETHER / IPV4 / udp_to(OTHER_PORT))
-    assert selected(port_filter, frame) == [frame]
+@pytest.mark.parametrize("tunnels", [False, True])
+@pytest.mark.parametrize("ports", [[GOSSIP_PORT], []], ids=["one port", "all UDP"])
+@pytest.mark.parametrize("ip", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+def test_other_protocols_are_never_selected(ip, ports, tunnels):
+    """On some links, the kernel passes all IP packets."""
+    gossip = frame_of(ETHER / ip / udp_to(GOSSIP_PORT))
+    tcp = frame_of(ETHER / ip / TCP(sport=GOSSIP_PORT, dport=GOSSIP_PORT))
+    assert selected(PortFilter(ports, tunnels=tunnels), tcp, gossip) == [gossip]
+
+
+def test_without_ports_a_fragment_does_not_wait_for_the_first_one():
+    later = frame_of(ETHER / IP(src="10.0.0.1", dst="10.0.0.2", frag=8, proto=PROTOCOL_UDP) / bytes(16))
+    assert selected(PortFilter([], tunnels=False), later) == [later]
 
 
 def test_vlan_frame_is_not_mistaken_for_unfragmented_ipv4(port_filter):
