@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import errno
 import socket
+import struct
 import sys
 import time
 from collections.abc import Callable
@@ -28,6 +29,9 @@ _MAX_MTU_REPORTS = 16
 """How many times in a row EMSGSIZE can be about earlier datagrams, before we conclude that it is about this one."""
 _IP_MTU_DISCOVER, _IP_PMTUDISC_DONT = 10, 0
 """The Linux socket option and the value that let routers fragment an IPv4 packet, instead of dropping it."""
+_SO_MEMINFO = 55
+_MEMORY_INFO = struct.Struct("@32xI")
+"""Picks SK_MEMINFO_DROPS out of that option's value (linux/sock_diag.h)."""
 
 _Result = TypeVar("_Result")
 
@@ -97,6 +101,15 @@ def dropped_by_routers(opened: socket.socket) -> int:
     The number only goes up when the socket is used. It only concerns IPv6, where routers can't fragment.
     """
     return opened.mtu_reports if isinstance(opened, _UdpSocket) else 0
+
+
+def dropped_on_arrival(opened: socket.socket) -> int:
+    """Return how many datagrams a socket has lost because its buffer was full. It's always 0 except on Linux."""
+    if sys.platform == "linux":
+        with suppress(OSError):  # before Linux 4.12, or the socket is closed
+            dropped: int = _MEMORY_INFO.unpack(opened.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _MEMORY_INFO.size))[0]
+            return dropped
+    return 0
 
 
 def connected_to(address: Address) -> socket.socket:

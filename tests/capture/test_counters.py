@@ -16,7 +16,7 @@ def test_notes_can_leave_out_duplicates():
 
 def test_port_filter_is_not_blamed_if_other_datagrams_were_reassembled():
     (note,) = notes(Counters(incomplete=2, first_only=2, reassembled=1))
-    assert note.endswith("check whether the network drops fragments")
+    assert note.endswith("check whether the capture or the network drops fragments")
 
 
 def test_datagrams_with_only_a_first_fragment_are_not_reported_twice():

@@ -13,6 +13,7 @@ import pytest
 
 from scapy_chitchat import encode
 from scapy_chitchat.net.queues import Queue
+from scapy_chitchat.net.udp import BUFFER_SIZE
 from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.replay import Choice, Tally, ToNode, channels
@@ -43,6 +44,10 @@ class FakeSocket:
             raise BlockingIOError
         _, data = self.answers.pop(0)
         return data[:size]
+
+    def getsockopt(self, level, option, size=None):
+        """The buffer is large, and has never dropped anything."""
+        return BUFFER_SIZE if size is None else bytes(size)
 
     def getsockname(self):
         return OWN_ADDRESS

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests the kernel's filter on older kernels and on other links, with a model of how Linux runs it.
+"""Tests live capture on other kernels and links, mostly with a model of how older kernels run a filter.
 
 ``.ci/run machines`` checks the same with real kernels.
 """
@@ -11,6 +11,7 @@ import subprocess
 from contextlib import closing
 from ipaddress import ip_network
 from itertools import takewhile
+from pathlib import Path
 
 import pytest
 from scapy.layers.inet import IP, TCP, UDP
@@ -18,9 +19,10 @@ from scapy.layers.inet6 import IPv6
 
 from scapy_chitchat.capture import Frame
 from scapy_chitchat.capture.sniffing.bpf import udp_filter
-from scapy_chitchat.capture.sniffing.packet_socket import PacketSocket
+from scapy_chitchat.capture.sniffing.packet_socket import RECEIVE_BUFFER, PacketSocket
 from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter
 from tests.support.packets import SYN, syn_bytes
+from tests.support.programs import needs_programs
 from tests.support.systems import unix_module
 
 ETHERNET, INFINIBAND, PPP, IPIP, LOOPBACK, SIT, GRE, IP6GRE, TUN = 1, 32, 512, 768, 772, 776, 778, 823, 65534
@@ -147,3 +149,16 @@ def test_only_gossip_is_selected_on_a_link_without_ethernet_headers(tun, hardwar
         frames = [frame for frame in selected if isinstance(frame, Frame)]
     cooked_header_size = 16
     assert [frame.data[cooked_header_size:] for frame in frames] == [*map(bytes, gossip)]
+
+
+@needs_programs("setpriv")
+def test_sniff_says_what_limits_its_buffer_when_it_drops_frames(lab):
+    buffer_size = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text())
+    if buffer_size >= RECEIVE_BUFFER:
+        pytest.skip("net.core.rmem_max doesn't limit the buffer here")
+    sniff = lab.start("sniff", "-i e1 --stats", wrapper=["setpriv", "--bounding-set", "-net_admin"])
+    with sniff.suspended():
+        lab.send(*[syn_bytes("c" * 60_000)] * (buffer_size // 60_000 + 10))
+    sniff.stop()
+    assert f"limited to {buffer_size // 1024:,} KiB, so add CAP_NET_ADMIN or raise net.core.rmem_max" in sniff.output
+    assert "network drops" not in sniff.output

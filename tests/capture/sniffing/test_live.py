@@ -15,6 +15,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, Frame
+from scapy_chitchat.capture.counters import notes
 from scapy_chitchat.capture.files.frame import RAW_IP
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.capture.sniffing import live, privileges
@@ -450,3 +451,11 @@ def test_title_names_the_interface_that_dumpcap_chose(capture, requested, report
     capture.backend.configure_mock(delay=0, news=list, dropped=lambda: 0)
     with capture.open(interfaces=[requested]) as source:
         assert source.title == f"{expected} through dumpcap"
+
+
+def test_missing_fragments_are_not_blamed_on_the_network_if_we_have_dropped_frames(capture):
+    whole, partial = ip_fragments(ident=1), ip_fragments(ident=2)
+    capture.backend.drop_count = 2
+    capture.run(map(capture.frame, [*whole, partial[0]]))
+    (note,) = notes(capture.source.counters)
+    assert note.endswith("they may be among the frames that the kernel dropped")

@@ -1,0 +1,138 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A Scapy socket on top of an ordinary UDP socket. socket_requests.py helps its ``sr()`` to pair the responses."""
+
+from __future__ import annotations
+
+import socket
+import time
+from typing import Any, cast
+
+from scapy.error import log_runtime
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.packet import Packet, Raw
+from scapy.plist import PacketList, QueryAnswer, SndRcvList
+from scapy.supersocket import SuperSocket
+
+from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.net.backlog import Backlog, receive
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
+from scapy_chitchat.net.udp import LARGEST_DATAGRAM, dropped_on_arrival, udp_socket
+from scapy_chitchat.node.socket_requests import PairingSession, SocketRequests
+from scapy_chitchat.util.text import counted
+from scapy_chitchat.wire.captured import frame_padding
+from scapy_chitchat.wire.protocol import UDP_PORTS
+
+
+class GossipSocket(SuperSocket):
+    """A UDP socket that lets Scapy send and receive packets without root.
+
+    ``listen``: the local ``HOST:PORT`` to bind to. Use port 0 to pick a free port.
+
+    Its ``sr`` and ``sr1`` methods work like those of Scapy's sockets. Packets are sent from the socket, so you
+    don't have to set their source address or port. Responses have a Raw payload unless you pass
+    ``session=ChitchatSession``.
+    """
+
+    nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets
+
+    def __init__(self, listen: str) -> None:
+        host, port = split_address(listen)
+        self.ins = self.outs = udp_socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
+        self._backlog = Backlog(self.ins)
+        self._is_in_sr = False
+        """While ``sr`` runs, responses can arrive faster than Scapy pairs them, so we collect them at every chance."""
+        try:
+            self.ins.bind((host, UDP_PORTS[0] if port is None else port))
+        except OSError:
+            self.close()
+            raise
+
+    @staticmethod
+    def select(sockets: list[SuperSocket], remain: float | None = None) -> list[SuperSocket]:
+        """Return the sockets that have a datagram. Wait at most 50 ms, so that Scapy notices when it is to stop."""
+        with_backlog: list[SuperSocket] = [sock for sock in sockets if isinstance(sock, GossipSocket) and sock._backlog]
+        return with_backlog or SuperSocket.select(sockets, 0.05 if remain is None else min(remain, 0.05))
+
+    def recv(self, x: int = LARGEST_DATAGRAM, **kwargs: object) -> Packet | None:
+        """Return the next datagram as a packet: IP, UDP and Raw. ``x``: the largest number of bytes to receive."""
+        if self._is_in_sr:
+            self._backlog.collect()
+            arrival = self._backlog.take()
+        else:
+            arrival = self._backlog.take() or receive(self.ins)
+        if arrival is None:
+            return None
+        host, port, *_ = arrival.sender
+        own_host, own_port, *_ = self.ins.getsockname()
+        ip = IPv6 if ":" in host else IP
+        pkt: Packet = ip(src=host, dst=own_host) / UDP(sport=port, dport=own_port) / Raw(arrival.data[:x])
+        pkt.time = arrival.time
+        return pkt
+
+    def send(self, x: Packet) -> int:
+        """Send the UDP payload of the packet ``x`` to its destination address and port, and set its ``sent_time``.
+
+        The Ethernet padding of a captured packet isn't sent, even if you have edited its message. As long as the UDP
+        length is set, any ``Padding`` layer is treated that way, unless that length includes it.
+        """
+        ip, udp = ip_packet_in(x), x[UDP]
+        data = udp_payload_of(x)
+        padding = udp.payload.build_padding()
+        if not isinstance(udp.len, int):
+            data = data.removesuffix(padding) + padding.removeprefix(frame_padding(udp.payload))
+        elif udp.len != UDP_HEADER_SIZE + len(data):
+            data = data.removesuffix(padding)  # we can't cut at the length, which is stale if the payload was replaced
+        if self._is_in_sr:
+            self._backlog.collect()
+        x.sent_time = time.time()  # before sending, or the response could seem to be older than the request
+        return cast(socket.socket, self.outs).sendto(data, (ip.dst, udp.dport))
+
+    def sr(self, pkt: Any, *args: Any, **kwargs: Any) -> tuple[SndRcvList, PacketList]:
+        """Send the packets ``pkt`` from this socket, and return those that were answered and those that weren't."""
+        requests = SocketRequests(pkt, *self.ins.getsockname()[:2])
+        pairing = PairingSession(kwargs.get("session"))
+        kwargs["session"] = pairing
+        if stop_filter := kwargs.get("stop_filter"):
+            kwargs["stop_filter"] = lambda received: stop_filter(pairing.as_received(received))
+        answered, unanswered = self._sr_with_backlog(requests, *args, **kwargs)
+        answered.res = [QueryAnswer(requests.as_given(sent), pairing.as_received(answer)) for sent, answer in answered]
+        unanswered.res = [requests.as_given(sent) for sent in unanswered]
+        if isinstance(pkt, Packet):  # Scapy only sends copies of a packet that isn't in a list
+            copies = [*(pair.query for pair in answered), *unanswered]
+            pkt.sent_time = max((copy.sent_time for copy in copies if copy.sent_time), default=None)
+        return answered, unanswered
+
+    def _sr_with_backlog(self, *args: Any, **kwargs: Any) -> tuple[SndRcvList, PacketList]:
+        """Run Scapy's ``sr``, and warn if we couldn't keep up, since the node would otherwise get the blame."""
+        dropped_before = dropped_on_arrival(self.ins)
+        self._is_in_sr = True
+        try:
+            answered, unanswered = super().sr(*args, **kwargs)
+        finally:
+            self._is_in_sr = False
+        dropped = dropped_on_arrival(self.ins) - dropped_before
+        if dropped > 0:
+            log_runtime.warning(
+                "This socket's buffer was full, so %s got lost, and some requests may only seem unanswered. "
+                "Slow down with inter=, or raise net.core.rmem_max.",
+                counted(dropped, "datagram"),
+            )
+        return answered, unanswered
+
+    def sr1(self, pkt: Any, *args: Any, **kwargs: Any) -> Packet | None:
+        """Send the packets ``pkt`` as ``sr`` does, and return the first response, or None if there wasn't any."""
+        kwargs.setdefault("threaded", False)  # as in Scapy's own sr1
+        answered, _ = self.sr(pkt, *args, **kwargs)
+        return answered[0].answer if answered else None
+
+
+def udp_payload_of(pkt: Packet) -> bytes:
+    """Return the bytes that follow a packet's UDP header."""
+    return bytes(pkt[UDP].payload)
+
+
+def ip_packet_in(pkt: Packet) -> Packet:
+    """Return the part of a packet from its IP header on. Raises IndexError, as Scapy does, if it has none."""
+    found: Packet = pkt[IP] if IP in pkt else pkt[IPv6]
+    return found
