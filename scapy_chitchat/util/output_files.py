@@ -20,7 +20,7 @@ import stat
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import IO, Any, BinaryIO, TypeAlias
+from typing import IO, Any, BinaryIO, NamedTuple, TypeAlias
 from weakref import WeakSet
 
 from scapy_chitchat.util.closed_output import DiscardingWriter
@@ -127,14 +127,41 @@ def open_duplicate(descriptor: int) -> BinaryIO:
     return io.BufferedWriter(raw_file(os.dup(descriptor), "w"))
 
 
-def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
+def open_output(path: FilePath) -> BinaryIO:
     """Open a path for writing in place. If it stands for an open descriptor, write to a duplicate of that."""
     descriptor = descriptor_of(path)
     if descriptor is not None:
         sys.stdout.flush()
-    file: Any = open(path, mode) if descriptor is None else open_duplicate(descriptor)  # noqa: SIM115
+    file: Any = open(path, "wb") if descriptor is None else open_duplicate(descriptor)  # noqa: SIM115
     OPEN_OUTPUTS.add(file)
     return file  # type: ignore[no-any-return]
+
+
+class OpenFile(NamedTuple):
+    """A regular file that is open for writing, and still has its old contents.
+
+    Whoever writes the file has to use this descriptor. A mounted bucket can't have a file open for writing twice, and
+    some file systems only let the descriptor that holds a lock use the file.
+    """
+
+    path: str
+    file: BinaryIO
+
+    def release(self) -> None:
+        """Close the file, if we haven't written to it. A mounted bucket calls that an error, although it's harmless."""
+        with suppress(OSError):
+            self.file.close()
+
+
+def open_unchanged(path: FilePath, *, readable: bool = False, permissions: int = 0o666) -> OpenFile:
+    """Open a regular file for writing without emptying it. If it doesn't exist, create it with these permissions."""
+
+    def keep_contents(name: str, flags: int) -> int:
+        # O_APPEND won't do, because a mounted bucket would still append at the old size after we empty the file.
+        return os.open(name, flags & ~os.O_TRUNC, permissions)
+
+    file: Any = open(path, "w+b" if readable else "wb", opener=keep_contents)  # noqa: SIM115
+    return OpenFile(os.fspath(path), file)
 
 
 @contextmanager
@@ -177,8 +204,9 @@ def _rename_target(path: FilePath) -> str | None:
         return None if is_dangling_link else os.fspath(path)
     # Opening the file, without changing it, lets the kernel decide whether we may write there. realpath alone would
     # follow a link that another user has planted in /tmp, despite fs.protected_symlinks and fs.protected_regular.
-    with open(path, "ab") as file:
-        status = os.fstat(file.fileno())
+    opened = open_unchanged(path)
+    status = os.fstat(opened.file.fileno())
+    opened.release()
     target = os.path.realpath(path)
     if not os.path.samestat(status, os.lstat(target)):  # for example, a link has changed in the meantime
         return None

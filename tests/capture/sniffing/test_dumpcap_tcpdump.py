@@ -224,6 +224,7 @@ def test_dropped_is_the_sum_over_dumpcaps_interfaces(start):
 
 
 def test_tcpdump_is_asked_for_its_drop_count_with_a_signal(start):
+    signal.signal(signal.SIGUSR1, signal.SIG_DFL)  # an earlier capture leaves it ignored, and then sh can't trap it
     on_signal = "trap 'echo 7 packets dropped by kernel >&2' USR1; trap 'echo 7 packets dropped by kernel >&2' INFO"
     program = start("tcpdump", f"{{ {on_signal}; }} 2>/dev/null", WRITE_CAPTURE, "while :; do sleep 0.05; done")
     polls = iter(program)
