@@ -4,6 +4,7 @@
     sudo python -m benchmarks.sniff [--rate 20000] [--seconds 10] [--options="--json"]
     sudo python -m benchmarks.sniff --hostile [--options="--metrics 17280 --json"]
     sudo python -m benchmarks.sniff --metrics [--rounds 3]
+    sudo python -m benchmarks.sniff --against COMMIT [--rounds 3]
 
 We send small, real messages between our own sockets on loopback. ``sniff`` gets a core to itself if there is more than
 one, and the exit code is 1 if it misses a message. Its CPU time includes any subprocess, such as dumpcap.
@@ -15,6 +16,9 @@ ordinary messages.
 
 With --metrics, we measure the extra cost of ``sniff --metrics`` on synthetic clusters, while scraping it once a second.
 The exit code is 1 if a scrape is invalid, or if more frames are dropped with metrics than without.
+
+With --against, we hide the messages in a burst of other UDP traffic, and alternate between that commit's ``sniff`` and
+the working tree's. The exit code is 1 if ours misses a message, or needs over 1.1 times the CPU time.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import cycle, islice
+from math import ceil
 from pathlib import Path
 from threading import Event, Thread
 from typing import NamedTuple
@@ -47,10 +52,13 @@ from tests.support.peers import free_port
 from tests.support.sniffing import SNIFF_COMMAND, has_packet_socket
 from tests.support.synthetic_cluster import FANOUT, PORT, SyntheticCluster, interleaved_rounds
 from tests.support.waiting import poll
+from tools.checkouts import checkout, environment
 
 CAPTURE = ROOT / "pcaps" / "v0-gc-resets.pcap.gz"
 SMALL_MESSAGE_SIZES = range(100, 260)
 BOMBS_PER_SECOND = 50
+OTHER_DATAGRAMS_PER_MESSAGE = 49
+MAX_CPU_RATIO = 1.1
 CLUSTERS = 30
 NODES_PER_CLUSTER = 10
 MESSAGES_PER_HANDSHAKE = 3
@@ -90,6 +98,17 @@ def messages_with_bombs(messages_per_bomb: int) -> Iterator[Traffic]:
             mixed.extend(islice(ordinary, messages_per_bomb))
             mixed.append((attacker, dense_ack(number), destination))
         yield Traffic(traffic.port, mixed)
+
+
+@contextmanager
+def messages_among_other_udp() -> Iterator[Traffic]:
+    """Provide small messages, each followed by many datagrams between two other ports."""
+    with small_messages() as gossip, small_messages() as other:
+        noise = [(sender, bytes(len(data)), address) for sender, data, address in other.messages]
+        mixed = []
+        for message in gossip.messages:
+            mixed += [message, *noise[:OTHER_DATAGRAMS_PER_MESSAGE]]
+        yield Traffic(gossip.port, mixed)
 
 
 @contextmanager
@@ -140,10 +159,17 @@ class RunResult(NamedTuple):
 class CaptureProcess:
     """Starts ``sniff`` or tcpdump on the given core, and waits until it's capturing."""
 
-    def __init__(self, command: list[str], core: int, output: Path) -> None:
+    def __init__(self, command: list[str], core: int, output: Path, package: Path | None = None) -> None:
+        """``package``: the folder with the version of scapy-chitchat to run."""
         pin_to_core = ["taskset", "-c", str(core)] if shutil.which("taskset") else []
         self.output = output.open("wb")
-        self.process = subprocess.Popen([*pin_to_core, *command], stdout=self.output, stderr=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            [*pin_to_core, *command],
+            stdout=self.output,
+            stderr=subprocess.PIPE,
+            cwd=package,
+            env=package and environment(package),
+        )
         if not poll(lambda: has_packet_socket(self.process)):
             stderr, _ = self.stop()
             sys.exit(f"{command[0]} didn't start capturing: {stderr}")
@@ -164,14 +190,16 @@ def find_count(output: str, pattern: str) -> int:
     return int(match[1].replace(",", "")) if match else 0
 
 
-def run(traffic: Traffic, rate: int, seconds: float, sniff_options: list[str], folder: Path) -> RunResult:
+def run(
+    traffic: Traffic, rate: int, seconds: float, sniff_options: list[str], folder: Path, package: Path | None = None
+) -> RunResult:
     """Send the traffic while both ``sniff`` and tcpdump capture it. Their output files go in ``folder``."""
     cores, port = sorted(os.sched_getaffinity(0)), str(traffic.port)
     sniff_output = folder / "sniff.out"
-    if "{port}" not in sniff_options:
+    if not {"{port}", "--any-port"}.intersection(sniff_options):
         sniff_options = ["--port", "{port}", *sniff_options]
     arguments = [word.replace("{port}", port) for word in sniff_options]
-    sniff = CaptureProcess([*SNIFF_COMMAND, "-i", "lo", *arguments], cores[-1], sniff_output)
+    sniff = CaptureProcess([*SNIFF_COMMAND, "-i", "lo", *arguments], cores[-1], sniff_output, package)
     tcpdump = tcpdump_stats = None
     if shutil.which("tcpdump"):
         command = ["tcpdump", "-i", "lo", "-n", "-w", str(folder / "tcpdump.pcap"), "udp", "port", port]
@@ -277,6 +305,25 @@ def measure_throughput(rate: int, seconds: float, sniff_options: list[str], *, h
     return sniff.messages == sent - bombs and not sniff.dropped
 
 
+def measure_against(commit: str, rate: int, seconds: float, sniff_options: list[str], rounds: int) -> bool:
+    """Print how much CPU time ``sniff`` needs amid other UDP, compared with a commit. Return whether it passed."""
+    packages = {commit: checkout(commit), "working tree": checkout(None)}
+    cpu_seconds: dict[str, list[float]] = {name: [] for name in packages}
+    missed = dict.fromkeys(packages, 0)
+    with messages_among_other_udp() as traffic:
+        for _ in range(rounds):
+            for name, package in packages.items():
+                with tempfile.TemporaryDirectory() as folder:
+                    result = run(traffic, rate, seconds, ["--any-port", *sniff_options], Path(folder), package)
+                cpu_seconds[name].append(result.sniff.cpu_seconds)
+                missed[name] += ceil(result.sent / (OTHER_DATAGRAMS_PER_MESSAGE + 1)) - result.sniff.messages
+    for name in packages:
+        print(f"{name:<14}  {min(cpu_seconds[name]):.2f} s of CPU time at best, {missed[name]:,} messages missed")
+    ratio = min(cpu_seconds["working tree"]) / min(cpu_seconds[commit])
+    print(f"{ratio:.2f} times the CPU time (limit {MAX_CPU_RATIO})")
+    return ratio <= MAX_CPU_RATIO and not missed["working tree"]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rate", type=int, help="messages per second (default: 20,000, or 2,000 with --hostile)")
@@ -284,12 +331,15 @@ def main() -> int:
     parser.add_argument("--hostile", action="store_true", help=f"add {BOMBS_PER_SECOND} decompression bombs per second")
     parser.add_argument("--options", default="", help="extra options for sniff, as in --options='--json'")
     parser.add_argument("--metrics", action="store_true", help="compare sniff with and without --metrics")
-    parser.add_argument("--rounds", type=int, default=3, help="how many times to repeat each --metrics comparison")
+    parser.add_argument("--against", metavar="COMMIT", help="compare with a commit, in a burst of other UDP traffic")
+    parser.add_argument("--rounds", type=int, default=3, help="how many times to repeat each comparison")
     args = parser.parse_args()
     rate = args.rate or (2000 if args.hostile else 20_000)
     seconds = args.seconds or (30 if args.hostile else 10)
     if os.geteuid() != 0:
         sys.exit("You need to be root to capture packets.")
+    if args.against:
+        return 0 if measure_against(args.against, rate, seconds, args.options.split(), args.rounds) else 1
     if not args.metrics:
         return 0 if measure_throughput(rate, seconds, args.options.split(), hostile=args.hostile) else 1
     with cluster_gossip(int(rate * seconds)) as traffic:
