@@ -3,9 +3,10 @@
 
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.binding import bind as bind
+from scapy_chitchat.wire.contents import key_values as key_values
 from scapy_chitchat.wire.late_binding import bind_now
 from scapy_chitchat.wire.layers import *  # noqa: F403
 
-__all__ = [*layers.__all__, "bind"]
+__all__ = [*layers.__all__, "bind", "key_values"]
 
 bind_now()

@@ -50,6 +50,17 @@ class Backlog:
                     self._arrivals.append(arrival)
                     self._size += _OVERHEAD + len(arrival.data)
 
+    def discard(self) -> None:
+        """Drop every datagram that has arrived so far, including those that are still waiting in the socket."""
+        self._clear()  # a full backlog wouldn't collect them
+        self.collect()
+        self._clear()
+
+    def _clear(self) -> None:
+        with self._lock:
+            self._arrivals.clear()
+            self._size = 0
+
     def take(self) -> Arrival | None:
         """Remove and return the oldest datagram, or None if there isn't any."""
         with self._lock:

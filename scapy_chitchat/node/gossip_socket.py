@@ -20,7 +20,8 @@ from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, dropped_on_arrival, udp_socket
 from scapy_chitchat.node.socket_requests import PairingSession, SocketRequests
 from scapy_chitchat.util.text import counted
-from scapy_chitchat.wire.captured import frame_padding
+from scapy_chitchat.wire.headers import looks_like_message
+from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
 
@@ -30,8 +31,7 @@ class GossipSocket(SuperSocket):
     ``listen``: the local ``HOST:PORT`` to bind to. Use port 0 to pick a free port.
 
     Its ``sr`` and ``sr1`` methods work like those of Scapy's sockets. Packets are sent from the socket, so you
-    don't have to set their source address or port. Responses have a Raw payload unless you pass
-    ``session=ChitchatSession``.
+    don't have to set their source address or port. Both discard any datagrams that arrived before the call.
     """
 
     nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets
@@ -55,7 +55,14 @@ class GossipSocket(SuperSocket):
         return with_backlog or SuperSocket.select(sockets, 0.05 if remain is None else min(remain, 0.05))
 
     def recv(self, x: int = LARGEST_DATAGRAM, **kwargs: object) -> Packet | None:
-        """Return the next datagram as a packet: IP, UDP and Raw. ``x``: the largest number of bytes to receive."""
+        """Return the next datagram as a dissected packet. ``x``: the largest number of bytes to receive."""
+        pkt = self.recv_undissected(x)
+        if pkt is None or self._is_in_sr:  # dissecting is slow, so sr() leaves it until all responses are in
+            return pkt
+        return _dissected(pkt)
+
+    def recv_undissected(self, x: int = LARGEST_DATAGRAM) -> Packet | None:
+        """Return the next datagram as IP, UDP and Raw. Our sessions call this, since they only need the bytes."""
         if self._is_in_sr:
             self._backlog.collect()
             arrival = self._backlog.take()
@@ -73,30 +80,33 @@ class GossipSocket(SuperSocket):
     def send(self, x: Packet) -> int:
         """Send the UDP payload of the packet ``x`` to its destination address and port, and set its ``sent_time``.
 
-        The Ethernet padding of a captured packet isn't sent, even if you have edited its message. As long as the UDP
-        length is set, any ``Padding`` layer is treated that way, unless that length includes it.
+        The Ethernet padding of a captured packet isn't sent. As long as the UDP length is set, any ``Padding`` layer is
+        treated that way, unless that length includes it.
         """
         ip, udp = ip_packet_in(x), x[UDP]
-        data = udp_payload_of(x)
+        data = udp.payload.do_build()  # unlike bytes(), this refuses to lose the rest of a partly read message
         padding = udp.payload.build_padding()
-        if not isinstance(udp.len, int):
-            data = data.removesuffix(padding) + padding.removeprefix(frame_padding(udp.payload))
-        elif udp.len != UDP_HEADER_SIZE + len(data):
-            data = data.removesuffix(padding)  # we can't cut at the length, which is stale if the payload was replaced
+        # We can't simply cut at the UDP length, which is stale if the payload was replaced.
+        if not isinstance(udp.len, int) or udp.len == UDP_HEADER_SIZE + len(data) + len(padding):
+            data += padding
         if self._is_in_sr:
             self._backlog.collect()
         x.sent_time = time.time()  # before sending, or the response could seem to be older than the request
-        return cast(socket.socket, self.outs).sendto(data, (ip.dst, udp.dport))
+        return cast(socket.socket, self.outs).sendto(data, (str(ip.dst), udp.dport))  # str resolves a host name
 
     def sr(self, pkt: Any, *args: Any, **kwargs: Any) -> tuple[SndRcvList, PacketList]:
         """Send the packets ``pkt`` from this socket, and return those that were answered and those that weren't."""
         requests = SocketRequests(pkt, *self.ins.getsockname()[:2])
         pairing = PairingSession(kwargs.get("session"))
         kwargs["session"] = pairing
+
+        def for_caller(received: Packet) -> Packet:
+            return _dissected(pairing.as_received(received))
+
         if stop_filter := kwargs.get("stop_filter"):
-            kwargs["stop_filter"] = lambda received: stop_filter(pairing.as_received(received))
+            kwargs["stop_filter"] = lambda received: stop_filter(for_caller(received))
         answered, unanswered = self._sr_with_backlog(requests, *args, **kwargs)
-        answered.res = [QueryAnswer(requests.as_given(sent), pairing.as_received(answer)) for sent, answer in answered]
+        answered.res = [QueryAnswer(requests.as_given(sent), for_caller(answer)) for sent, answer in answered]
         unanswered.res = [requests.as_given(sent) for sent in unanswered]
         if isinstance(pkt, Packet):  # Scapy only sends copies of a packet that isn't in a list
             copies = [*(pair.query for pair in answered), *unanswered]
@@ -105,6 +115,7 @@ class GossipSocket(SuperSocket):
 
     def _sr_with_backlog(self, *args: Any, **kwargs: Any) -> tuple[SndRcvList, PacketList]:
         """Run Scapy's ``sr``, and warn if we couldn't keep up, since the node would otherwise get the blame."""
+        self._backlog.discard()  # what is already here can't be a response
         dropped_before = dropped_on_arrival(self.ins)
         self._is_in_sr = True
         try:
@@ -125,6 +136,18 @@ class GossipSocket(SuperSocket):
         kwargs.setdefault("threaded", False)  # as in Scapy's own sr1
         answered, _ = self.sr(pkt, *args, **kwargs)
         return answered[0].answer if answered else None
+
+
+def _dissected(pkt: Packet) -> Packet:
+    """Dissect a packet's Raw payload in place if it is gossip, and return the packet."""
+    udp = pkt.getlayer(UDP)
+    if udp is None or type(udp.payload) is not Raw:  # the caller's own session has seen to it
+        return pkt
+    data = udp.payload.load
+    if looks_like_message(data, at_home=True):
+        udp.remove_payload()
+        udp.add_payload(Chitchat(data))
+    return pkt
 
 
 def udp_payload_of(pkt: Packet) -> bytes:

@@ -20,7 +20,7 @@ from scapy_chitchat.wire.contract import blocks_field, holds_blocks, holds_items
 from scapy_chitchat.wire.draws import has_random_values
 from scapy_chitchat.wire.edits import ConditionGuard
 from scapy_chitchat.wire.errors import ENCODING_ERRORS, UnbuildableError
-from scapy_chitchat.wire.fields import measured_by
+from scapy_chitchat.wire.fields import is_plain_number, measured_by
 from scapy_chitchat.wire.nesting import is_wire_packet
 from scapy_chitchat.wire.undissected import missing_list_error, partial_dissection_error
 
@@ -84,6 +84,8 @@ def _field_bytes(pkt: WirePacket, field: AnyField) -> bytes:
 
     if value is ABSENT:
         return b""
+    if value is None and is_plain_number(bare):  # Scapy would send 0
+        raise UnbuildableError(f"{type(pkt).__name__}.{bare.name}: None is not an integer")
     # A list field handles RawVal itself, because the bytes may have to go inside blocks.
     if isinstance(value, RawVal) and not bare.islist:
         return bytes(value)

@@ -31,6 +31,14 @@ class BreakOff(ValueError):
     offset = -1
     stream: str | None = None
 
+    # partly_read.py sets these on a body's first error, which the body's copies, draws and pickles all keep.
+    required_size: int | None = None
+    """The size of the message as it was dissected, if its frame only had a part of the datagram."""
+    captured_sums: tuple[int, int] | None = None
+    """In such a frame, the UDP checksum, and what the message as it was dissected has contributed to it."""
+    unread_parts: tuple[str, ...] = ()
+    """The names of the lists that one of our own limits has cut short."""
+
     def __init__(self, code: str, left: int, reason: str) -> None:
         super().__init__(code, left, reason)
         self.code = code

@@ -257,10 +257,7 @@ def test_datagrams_from_a_gossip_socket_are_not_dissected():
     """Dissecting a hostile datagram into layers could keep the machine busy for many seconds."""
     with GossipSocket("127.0.0.1:0") as sock, socket.socket(type=socket.SOCK_DGRAM) as client:
         client.sendto(syn_bytes("test"), sock.ins.getsockname())
-        received = sock.recv()
-    assert Chitchat not in received
-
-    processed = new_session().process(received)
+        (processed,) = new_session().recv(sock)
     assert Chitchat not in processed
     assert bytes(processed[UDP].payload) == syn_bytes("test")
 

@@ -155,3 +155,9 @@ def test_item_can_be_put_in_another_message():
 def test_fuzzed_item_keeps_the_values_that_were_set():
     packet = unpickle("fuzzed-items")
     assert {next(iter(packet)).delta[1].key for _ in range(10)} == {"a"}
+
+
+@pytest.mark.parametrize("version", ["1.8.1", "2.0.0"])
+def test_packet_with_none_in_its_numbers_keeps_its_bytes(version):
+    packet, sent = pickle.loads((RELEASED_FOLDER / "pickles-with-none" / f"{version}.pickle").read_bytes())
+    assert bytes(packet) == bytes(pickle.loads(pickle.dumps(packet))) == sent

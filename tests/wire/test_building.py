@@ -40,9 +40,9 @@ from tests.wire.samples import ACK, in_udp
         pytest.param(SetMaxVersionOp, {"tag": RawVal(b"\x99\x98"), "max_version": ABSENT}, "9998", id="raw tag"),
         pytest.param(
             KeyValueOp,
-            {"key": None, "value": None, "version": None, "status": None},
+            {"key": None, "value": None, "version": None},
             "01 0000 0000 0100000000000000 00",
-            id="None everywhere",
+            id="None in strings and the version",
         ),
         pytest.param(Block, {"data": None}, "02 0000", id="None as data"),
         pytest.param(Block, {"type": 7, "data": "text"}, "07 0400 74657874", id="unknown block type"),
@@ -197,7 +197,24 @@ def test_count_can_still_be_left_out_of_a_message_with_an_error():
     assert len(message) == size_with_count - 2
 
 
-def test_none_is_sent_as_0_and_not_as_the_default_in_an_item_with_an_error():
+@pytest.mark.parametrize(
+    "packet",
+    [
+        NodeDigest(max_version=KeyValueOp().version),
+        NodeOp(generation_id=None),
+        KeyValueOp(status=None),
+        Chitchat(version=None) / ChitchatAck(),
+        ChitchatAck(delta=[NodeOp(), SetMaxVersionOp(max_version=None)]),
+    ],
+    ids=lambda packet: type(packet).__name__,
+)
+def test_none_in_a_plain_number_is_refused(packet):
+    with pytest.raises(UnbuildableError, match="None is not an integer"):
+        bytes(packet)
+
+
+def test_none_is_refused_in_an_item_with_an_error_too():
     operation = NodeOp(bytes(NodeOp(node_id=b"\xff", port=5)))
     operation.port = None
-    assert bytes(operation) == bytes(NodeOp(node_id=b"\xff", port=0))
+    with pytest.raises(UnbuildableError, match="port: None"):
+        bytes(operation)

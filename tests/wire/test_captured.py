@@ -204,6 +204,29 @@ def test_gossip_socket_sends_the_padding_of_the_user_but_not_that_of_the_frame()
             assert node.recv(2000) == message + expected
 
 
+@pytest.mark.parametrize("headers", COMMON_HEADERS.values(), ids=COMMON_HEADERS)
+def test_edit_drops_the_frame_check_sequence(headers):
+    frame = Ether(bytes(headers / GOSSIP / syn_ack()) + b"\1\2\3\4")
+    frame.delta[1].value = "longer"
+    assert is_valid(frame, headers)
+
+
+def test_padding_that_the_user_has_changed_survives_an_edit():
+    frame = Ether(bytes(ETHER / IPV4 / GOSSIP / syn_ack()) + bytes(4))
+    frame[Padding].load = b"mine"
+    frame.delta[1].value = "longer"
+    assert bytes(frame).endswith(b"mine")
+
+
+def test_ipv4_checksum_of_zero_is_computed_again():
+    headers = ETHER / IP(src=IPV4.src, dst=IPV4.dst, id=0)
+    headers.id = Ether(bytes(headers / GOSSIP / syn_ack()))[IP].chksum  # cancels out the rest of the header
+    frame = Ether(bytes(headers / GOSSIP / syn_ack()))
+    assert frame[IP].chksum == 0
+    frame.delta[1].value = "longer"
+    assert is_valid(frame, headers)
+
+
 # --- random sequences, judged by tshark ---
 
 

@@ -17,6 +17,7 @@ from scapy.packet import Raw
 from scapy.utils import rdpcap
 
 from scapy_chitchat import Chitchat, ChitchatBadCluster, ChitchatSyn, NodeDigest, findings, read_messages
+from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.frames import partial_size, prevent_address_resolution, wrong_lengths
 from tests.support import PCAPS
 from tests.wire.samples import draw, finding_codes, unpickled
@@ -232,13 +233,18 @@ def test_read_messages_only_rejects_a_frame_that_is_both_partial_and_resized(fra
 @pytest.mark.parametrize("make_frame", ALL_FRAMES.values(), ids=ALL_FRAMES)
 def test_copy_of_a_frame_is_read_like_the_original(make_frame, edit):
     def observe(frame):
-        return read_frame(frame), finding_codes(frame), bytes(frame)
+        try:
+            built = bytes(frame)
+        except UnbuildableError:
+            built = UnbuildableError
+        return read_frame(frame), finding_codes(frame), built
 
     data = make_frame()
     original = edit_first_entry(Ether(data), edit)
     expected = observe(original)
     for name, duplicate in FRAME_COPY_METHODS.items():
-        assert observe(duplicate(original)) == expected, f"edit, then {name}"
+        if expected[-1] is not UnbuildableError:  # some ways to copy a frame begin by building it
+            assert observe(duplicate(original)) == expected, f"edit, then {name}"
         if edit:
             assert observe(edit_first_entry(duplicate(Ether(data)), edit)) == expected, f"{name}, then edit"
 

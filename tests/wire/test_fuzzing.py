@@ -8,6 +8,7 @@ from contextlib import suppress
 from itertools import pairwise
 
 import pytest
+from scapy.config import conf
 from scapy.packet import Raw, fuzz
 from scapy.volatile import RandChoice
 
@@ -252,3 +253,22 @@ def test_changing_the_defaults_of_a_copy_does_not_fuzz_it():
     syn = ChitchatSyn().copy()
     syn.default_fields.update(cluster_id="demo")
     assert set(seeded_builds(syn, 10)) == {bytes(ChitchatSyn(cluster_id="demo"))}
+
+
+# --- dissected messages ---
+
+
+@pytest.mark.parametrize(
+    ("body", "field"), [(ChitchatSyn, "digest"), (ChitchatSynAck, "delta"), (ChitchatAck, "delta")]
+)
+def test_fuzz_warns_if_nothing_is_random_and_its_advice_works(body, field, caplog, monkeypatch):
+    monkeypatch.setattr(conf, "warning_threshold", 0)
+    packet = Chitchat(bytes(Chitchat() / body()))
+    fuzz(packet)
+    (warning,) = caplog.messages
+    assert warning.endswith(f"del packet[Chitchat].{field}")
+
+    delattr(packet[Chitchat], field)
+    fuzzed = fuzz(packet)
+    assert len({bytes(fuzzed) for _ in range(20)}) > 1
+    assert len(caplog.messages) == 1

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks what ``sr()`` and ``sr1()`` say about a real node while two others gossip on the same address."""
 
+import random
 import signal
 import subprocess
 from contextlib import contextmanager
@@ -9,9 +10,10 @@ from pathlib import Path
 import pytest
 from scapy.config import conf
 from scapy.layers.inet import IP, UDP
+from scapy.packet import fuzz
 from scapy.sendrecv import sr, sr1
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatBadCluster, ChitchatSyn, ChitchatSynAck, GossipSocket
 from tests.support.peers import NO_GOSSIP, running_nodes
 from tests.support.programs import needs_programs
 from tests.support.releases import NEWEST
@@ -146,3 +148,26 @@ def test_only_the_target_can_answer_and_another_port_gets_a_warning(
         assert f"port {TARGET}" in warning
     else:
         assert scapy_log.messages == []
+
+
+@pytest.mark.long
+def test_one_call_pairs_fuzzed_requests_like_one_call_for_each():
+    random.seed(1)
+    template = Chitchat() / fuzz(ChitchatSyn(cluster_id="test"))
+    requests = [IP(dst="127.0.0.1") / UDP(dport=TARGET) / next(iter(template)) for _ in range(1000)]
+    # The node responds in order, so a refusal of this tells us that it has dealt with the request before it.
+    marker = bytes(Chitchat() / ChitchatSyn(cluster_id="another"))
+    node = {"version": NEWEST, "node_id": "real", "listen": f"127.0.0.1:{TARGET}", "interval": NO_GOSSIP}
+
+    expected = []
+    with running_nodes(node), GossipSocket("127.0.0.1:0") as sock:
+        for request in requests:
+            sock.send(request)
+            sock.outs.sendto(marker, ("127.0.0.1", TARGET))
+            if ChitchatBadCluster not in sock.recv():
+                expected.append(request)
+                sock.recv()
+    with running_nodes(node), GossipSocket("127.0.0.1:0") as sock:
+        answered, _ = sock.sr(requests, inter=0.002, timeout=3, verbose=0)
+    assert 100 < len(expected) < 900
+    assert [id(query) for query, _ in answered] == list(map(id, expected))

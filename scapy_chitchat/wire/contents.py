@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Answers two questions about a message as a whole: which keys it has, and whether a node would drop it."""
+
+from __future__ import annotations
+
+from scapy.packet import Packet
+
+from scapy_chitchat.wire.conditions import ABSENT
+from scapy_chitchat.wire.elements import unstacked
+from scapy_chitchat.wire.errors import MAY_BE_VALID
+from scapy_chitchat.wire.layers import Chitchat, ChitchatMessage, KeyValueOp, NodeOp, SetMaxVersionOp
+from scapy_chitchat.wire.op_order import first_misplaced
+from scapy_chitchat.wire.packet import Malformed, NotDissected
+
+
+def key_values(packet: Packet) -> list[tuple[NodeOp, KeyValueOp]]:
+    """Return the keys in a packet's delta with their owners, as ``(NodeOp, KeyValueOp)`` pairs that you can edit.
+
+    The list is empty if the packet doesn't have a delta. If the message is invalid, you get the keys before the error.
+
+    Raises ValueError if only a part of the delta could be read, as in the first IP fragment of a large message. To get
+    whole messages, use ``sniff`` with ``session=ChitchatSession``.
+    """
+    pairs: list[tuple[NodeOp, KeyValueOp]] = []
+    owner = None
+    for op in _operations(packet):
+        if isinstance(op, NodeOp):
+            owner = op
+        elif isinstance(op, KeyValueOp) and owner is not None:
+            pairs.append((owner, op))
+        elif isinstance(op, NotDissected):
+            raise ValueError(
+                f"only a part of this message's keys could be read ({op.reason}). "
+                "If it was split into IP fragments, ChitchatSession puts it back together"
+            )
+        elif isinstance(op, Malformed):  # the error may be in the middle of the last key
+            return [(node, key) for node, key in pairs if ABSENT not in key.fields.values()]
+    return pairs
+
+
+def _operations(packet: Packet) -> list[Packet]:
+    """Return the items of a packet's delta, or whatever takes the place of a body that wasn't dissected."""
+    for layer in packet.iterpayloads():
+        if isinstance(layer, ChitchatMessage):
+            return unstacked(layer.getfieldval("delta")) if "delta" in layer.fieldtype else []
+        if isinstance(layer, NotDissected):
+            return [layer]
+    return []
+
+
+def is_dropped(data: bytes) -> bool:
+    """Return whether a node would drop the message in ``data``. One that is too large to dissect counts as valid."""
+    if not data:
+        return True
+    header = Chitchat(data)
+    error = header.trouble or getattr(header.payload, "trouble", None)
+    if error:
+        return error.code not in MAY_BE_VALID
+    return first_misplaced(_operations(header), NodeOp, KeyValueOp, SetMaxVersionOp) is not None

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests ``key_values``, and the verdict that ``sr()`` uses to tell whether a node would drop a request."""
+
+import random
+
+import pytest
+from scapy.layers.inet import IP, UDP
+from scapy.packet import fuzz
+from scapy.sendrecv import sniff
+from scapy.utils import rdpcap, wrpcap
+
+from scapy_chitchat import (
+    Chitchat,
+    ChitchatAck,
+    ChitchatSession,
+    ChitchatSyn,
+    ChitchatSynAck,
+    KeyValueOp,
+    KeyValueOpRecord,
+    NodeOp,
+    NotDissected,
+    SetMaxVersionOp,
+    findings,
+    key_values,
+    read_messages,
+)
+from scapy_chitchat.wire.contents import is_dropped
+from tests.support import PCAPS
+
+FRAGMENTED = str(PCAPS / "v0-large-fragmented.pcap.gz")
+
+
+def named(pairs):
+    return [(node.node_id, key.key, key.value) for node, key in pairs]
+
+
+def keys_in_records(path):
+    operations = [op for captured in read_messages(path) for op in getattr(captured.message, "delta", ())]
+    return [(op.node_id, op.key, op.value) for op in operations if isinstance(op, KeyValueOpRecord)]
+
+
+def test_each_key_comes_with_its_owner():
+    delta = [NodeOp(node_id="a"), KeyValueOp(key="x"), SetMaxVersionOp(), NodeOp(node_id="b"), KeyValueOp(key="y")]
+    message = Chitchat() / ChitchatAck(delta=delta)
+    for packet in (message, message.payload, IP() / UDP() / message):
+        assert named(key_values(packet)) == [("a", "x", ""), ("b", "y", "")]
+
+
+@pytest.mark.parametrize("packet", [IP() / UDP() / b"other", Chitchat() / ChitchatSyn(), Chitchat(b"\x53")])
+def test_packet_without_a_delta_has_no_keys(packet):
+    assert key_values(packet) == []
+
+
+def test_invalid_message_has_the_keys_before_its_error():
+    last = KeyValueOp(key="broken", value="v", value_len=500)
+    data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), KeyValueOp(key="x", value="1"), last]))
+    assert named(key_values(Chitchat(data))) == [("a", "x", "1")]
+
+
+def test_first_fragment_of_a_delta_is_refused():
+    first = next(packet for packet in rdpcap(FRAGMENTED) if NotDissected in packet and ChitchatAck in packet)
+    with pytest.raises(ValueError, match="ChitchatSession"):
+        key_values(first)
+
+
+def test_session_gives_every_key_and_editing_them_leaves_no_old_value(tmp_path):
+    packets = sniff(offline=FRAGMENTED, session=ChitchatSession)
+    pairs = [pair for packet in packets for pair in key_values(packet)]
+    before = keys_in_records(FRAGMENTED)
+    assert named(pairs) == before
+
+    for _, key in pairs:
+        key.value = "hidden"
+    path = tmp_path / "edited.pcap"
+    wrpcap(str(path), packets)
+    assert keys_in_records(path) == [(node, key, "hidden") for node, key, _ in before]
+
+
+@pytest.mark.parametrize("version", [0, 1])
+@pytest.mark.parametrize("body", [ChitchatSyn, ChitchatSynAck, ChitchatAck])
+def test_layers_and_records_agree_on_what_a_node_drops(body, version):
+    random.seed(version)
+    template = Chitchat(version=version) / fuzz(body())
+    messages = [bytes(template) for _ in range(150)]
+    expected = [any(finding.severity == "error" for finding in findings(data)) for data in messages]
+    assert [is_dropped(data) for data in messages] == expected
+    assert set(expected) == {True, False}
