@@ -42,6 +42,9 @@ class GossipSocket(SuperSocket):
         self._backlog = Backlog(self.ins)
         self._is_in_sr = False
         """While ``sr`` runs, responses can arrive faster than Scapy pairs them, so we collect them at every chance."""
+        self._leaves_raw = False
+        self.sent_in_sr: dict[int, bytes] = {}
+        """Internal. While ``sr`` runs, the bytes of each request so far, by the ``id`` of its UDP payload."""
         try:
             self.ins.bind((host, UDP_PORTS[0] if port is None else port))
         except OSError:
@@ -56,13 +59,20 @@ class GossipSocket(SuperSocket):
 
     def recv(self, x: int = LARGEST_DATAGRAM, **kwargs: object) -> Packet | None:
         """Return the next datagram as a dissected packet. ``x``: the largest number of bytes to receive."""
-        pkt = self.recv_undissected(x)
-        if pkt is None or self._is_in_sr:  # dissecting is slow, so sr() leaves it until all responses are in
+        pkt = self._receive(x)
+        if pkt is None or self._leaves_raw or self._is_in_sr:  # sr() only dissects once all responses are in
             return pkt
         return _dissected(pkt)
 
-    def recv_undissected(self, x: int = LARGEST_DATAGRAM) -> Packet | None:
+    def recv_undissected(self) -> Packet | None:
         """Return the next datagram as IP, UDP and Raw. Our sessions call this, since they only need the bytes."""
+        self._leaves_raw = True
+        try:
+            return self.recv()  # a subclass may have its own
+        finally:
+            self._leaves_raw = False
+
+    def _receive(self, x: int) -> Packet | None:
         if self._is_in_sr:
             self._backlog.collect()
             arrival = self._backlog.take()
@@ -91,6 +101,7 @@ class GossipSocket(SuperSocket):
             data += padding
         if self._is_in_sr:
             self._backlog.collect()
+            self.sent_in_sr[id(udp.payload)] = data
         x.sent_time = time.time()  # before sending, or the response could seem to be older than the request
         return cast(socket.socket, self.outs).sendto(data, (str(ip.dst), udp.dport))  # str resolves a host name
 
@@ -122,6 +133,7 @@ class GossipSocket(SuperSocket):
             answered, unanswered = super().sr(*args, **kwargs)
         finally:
             self._is_in_sr = False
+            self.sent_in_sr.clear()
         dropped = dropped_on_arrival(self.ins) - dropped_before
         if dropped > 0:
             log_runtime.warning(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Answers two questions about a message as a whole: which keys it has, and whether a node would drop it."""
+"""Finds the keys in a message, and the member that each of them belongs to."""
 
 from __future__ import annotations
 
@@ -7,16 +7,14 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire.conditions import ABSENT
 from scapy_chitchat.wire.elements import unstacked
-from scapy_chitchat.wire.errors import MAY_BE_VALID
-from scapy_chitchat.wire.layers import Chitchat, ChitchatMessage, KeyValueOp, NodeOp, SetMaxVersionOp
-from scapy_chitchat.wire.op_order import first_misplaced
+from scapy_chitchat.wire.layers import ChitchatMessage, KeyValueOp, NodeOp
 from scapy_chitchat.wire.packet import Malformed, NotDissected
 
 
 def key_values(packet: Packet) -> list[tuple[NodeOp, KeyValueOp]]:
     """Return the keys in a packet's delta with their owners, as ``(NodeOp, KeyValueOp)`` pairs that you can edit.
 
-    The list is empty if the packet doesn't have a delta. If the message is invalid, you get the keys before the error.
+    The list is empty if the packet doesn't have a delta. If it's malformed, you get the keys before the damage.
 
     Raises ValueError if only a part of the delta could be read, as in the first IP fragment of a large message. To get
     whole messages, use ``sniff`` with ``session=ChitchatSession``.
@@ -46,14 +44,3 @@ def _operations(packet: Packet) -> list[Packet]:
         if isinstance(layer, NotDissected):
             return [layer]
     return []
-
-
-def is_dropped(data: bytes) -> bool:
-    """Return whether a node would drop the message in ``data``. One that is too large to dissect counts as valid."""
-    if not data:
-        return True
-    header = Chitchat(data)
-    error = header.trouble or getattr(header.payload, "trouble", None)
-    if error:
-        return error.code not in MAY_BE_VALID
-    return first_misplaced(_operations(header), NodeOp, KeyValueOp, SetMaxVersionOp) is not None

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests ``key_values``, and the verdict that ``sr()`` uses to tell whether a node would drop a request."""
+"""Tests ``key_values``, which gives scripts the keys of a message with their owners."""
 
-import random
 
 import pytest
 from scapy.layers.inet import IP, UDP
-from scapy.packet import fuzz
 from scapy.sendrecv import sniff
 from scapy.utils import rdpcap, wrpcap
 
@@ -14,17 +12,14 @@ from scapy_chitchat import (
     ChitchatAck,
     ChitchatSession,
     ChitchatSyn,
-    ChitchatSynAck,
     KeyValueOp,
     KeyValueOpRecord,
     NodeOp,
     NotDissected,
     SetMaxVersionOp,
-    findings,
     key_values,
     read_messages,
 )
-from scapy_chitchat.wire.contents import is_dropped
 from tests.support import PCAPS
 
 FRAGMENTED = str(PCAPS / "v0-large-fragmented.pcap.gz")
@@ -74,14 +69,3 @@ def test_session_gives_every_key_and_editing_them_leaves_no_old_value(tmp_path):
     path = tmp_path / "edited.pcap"
     wrpcap(str(path), packets)
     assert keys_in_records(path) == [(node, key, "hidden") for node, key, _ in before]
-
-
-@pytest.mark.parametrize("version", [0, 1])
-@pytest.mark.parametrize("body", [ChitchatSyn, ChitchatSynAck, ChitchatAck])
-def test_layers_and_records_agree_on_what_a_node_drops(body, version):
-    random.seed(version)
-    template = Chitchat(version=version) / fuzz(body())
-    messages = [bytes(template) for _ in range(150)]
-    expected = [any(finding.severity == "error" for finding in findings(data)) for data in messages]
-    assert [is_dropped(data) for data in messages] == expected
-    assert set(expected) == {True, False}
