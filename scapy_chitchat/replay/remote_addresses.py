@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
-from scapy_chitchat.net.hosts import has_other_host, may_have_host, value_may_have_host
+from scapy_chitchat.net.hosts import has_other_host, may_have_domain, may_have_host, value_may_have_host
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeOp
@@ -68,9 +68,11 @@ def _has_evident_host(operations: Iterable[DeltaItem]) -> bool:
     pairs = keys_of(operations)
     keys = " ".join([op.key for op in pairs])
     values = " ".join([op.value for op in pairs])
-    if not (may_have_host(keys.encode()) or value_may_have_host(values)):  # much faster than checking one by one
-        return False
-    return any(has_other_host(op.key, op.value) for op in pairs)
+    # This is much faster than checking them one by one.
+    has_sign = (
+        may_have_host(keys.encode()) or value_may_have_host(values) or may_have_domain(f"{keys} {values}".encode())
+    )
+    return has_sign and any(has_other_host(op.key, op.value) for op in pairs)
 
 
 def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_address: str) -> bool:

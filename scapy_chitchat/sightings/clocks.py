@@ -179,6 +179,10 @@ class Clocks:
                 yield self._describe_offset(capture)
         yield from self._jump_reports
 
+    def losses(self) -> list[str]:
+        """Return the lines about those captures of which we had to skip some messages."""
+        return [self._describe_offset(capture) for capture in sorted(self._skipped)]
+
     def _is_worth_reporting(self, capture: int) -> bool:
         inherited = self._inherited.get(capture, 0)
         largest_change = max(abs(self._max_ahead[capture] - inherited), abs(self._min_ahead[capture] - inherited))

@@ -1,21 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for which captured messages the fuzzer and the fixture use, and what they say about the others."""
 
+from contextlib import closing
+
 import pytest
 from scapy.layers.inet import IP, UDP
 
-from scapy_chitchat import Chitchat, encode, read_messages
+from scapy_chitchat import Chitchat, decode, encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.commands.fuzz.options import open_corpus
-from scapy_chitchat.fuzz.strategies.variation import on_loopback
+from scapy_chitchat.fuzz import Campaign, Plan
+from scapy_chitchat.fuzz.seeds import loopback_seeds
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.testing.given_cases import read_cases
 from scapy_chitchat.testing.node import NodeUnderTest
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support.commands import run
-from tests.support.fuzzing import fake_node_command, spawns_fake_node
-from tests.support.replaying import LOOPBACK_ENDPOINTS, member_entry, member_syn
+from tests.support.fuzzing import fake_node_command, spawned_target, spawns_fake_node
+from tests.support.replaying import LOOPBACK_ENDPOINTS, ack_with, member_entry, member_syn
 
 NETWORK_ENDPOINTS = Endpoints("10.0.0.1", 7280, "10.0.0.2", 7280)
 PRODUCTION = encode(member_syn("production", gossip_advertise_addr="10.0.0.1:7280"))
@@ -54,7 +57,9 @@ def test_generate_with_allow_remote_uses_every_message_and_writes_packets_from_t
 def test_seed_that_cannot_be_moved_to_loopback_is_left_out():
     small = Syn(cluster_id="", digest=(member_entry(gossip_advertise_addr="10.0.0.1:7280"),))
     too_large = encode(Syn(cluster_id="c" * (MAX_DATAGRAM + 1 - len(encode(small))), digest=small.digest))
-    assert on_loopback([too_large], "127.0.0.1") == ()
+    warnings = []
+    assert loopback_seeds([too_large], "127.0.0.1", warnings.append) == ()
+    assert "left out 1 captured message" in warnings[0]
 
 
 @pytest.mark.parametrize("message", [PRODUCTION, NEWER], ids=["readable", "newer"])
@@ -101,3 +106,20 @@ def test_replay_capture_counts_unreadable_messages_from_the_network_but_sends_lo
     with NodeUnderTest(fake_node_command(), findings=tmp_path) as node, pytest.warns(UserWarning, match="left out 1 "):
         progress = node.replay_capture(production, crafted)
     assert (progress.cases, progress.kept_back) == (2, 1)
+
+
+def test_different_hosts_stay_different_in_seeds():
+    keys = [KeyValueOp(f"peer:db{number}.prod.example:7281", "", number, "Set") for number in (1, 2)]
+    (seed,) = loopback_seeds([encode(ack_with(*keys))], "127.0.0.1", print)
+    assert [op.key for op in decode(seed).delta[1:]] == ["peer:127.1.0.1:7281", "peer:127.1.0.2:7281"]
+
+
+@spawns_fake_node
+def test_campaign_only_uses_an_invalid_message_that_comes_with_a_loopback_packet(tmp_path):
+    crafted = PRODUCTION[:3] + b"\x09"
+    captured = [NEWER, *read_messages(write_capture(tmp_path / "network.pcapng", [NEWER]))]
+    captured += read_messages(write_capture(tmp_path / "local.pcapng", [crafted], LOOPBACK_ENDPOINTS))
+    with closing(spawned_target(fake_node_command())) as target:
+        with pytest.warns(UserWarning, match="left out 2 messages"):
+            Campaign(target, Plan(strategies=("mutation",), cases=1), tmp_path, captured=captured).run()
+        assert target.prober.context.captured == (crafted,)

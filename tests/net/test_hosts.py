@@ -16,6 +16,18 @@ from scapy_chitchat.net.hosts import has_other_host, may_have_host, to_loopback
 
 HOSTS = [
     ("host", "bücher.example", "localhost"),
+    ("note", "node_10.9.9.9_7281", "node_127.66.9.9_7281"),
+    ("note", "to%2F10.9.9.9", "to%2F127.66.9.9"),
+    ("note", "grpc:fd00::9", "grpc:::1"),
+    ("note", "2001:db8::", "::1"),
+    ("note", "fe80::1%br-lan", "::1"),
+    ("note", "https://api.example?to=ops@mail", "https://localhost?to=ops@localhost"),
+    ("note", "https://api.example;to=ops@mail", "https://localhost;to=ops@localhost"),
+    ("note", "git@code.prod.example:22", "git@localhost:22"),
+    ("note", "host=db.prod.example port=5432", "host=localhost port=5432"),
+    ("brokers", "a.prod.example,b.prod.example", "localhost,localhost"),
+    ("ldap_server", "ldap.prod.example", "localhost"),
+    ("endpoint", "api.prod.example/v1", "localhost/v1"),
     ("addr", "Worker1ProductionEastCanary2", "localhost"),
     ("address", "dns:db.example.com", "dns:localhost"),
     ("host", "unix:7000", "localhost:7000"),
@@ -68,6 +80,12 @@ HOSTS = [
 """A key, a value that contains a host, and the same value with a loopback host."""
 
 NOT_HOSTS = [
+    ("java", "jdk1.8.0.202"),
+    ("use_private_address", "false"),
+    ("metrics_endpoint", "disabled"),
+    ("db_driver", "org.postgresql.Driver"),
+    ("server_version", "4.1.100.Final"),
+    ("index", "api.access.prod:23"),
     ("mem_per_host", "16GiB"),
     ("timeout_per_host", "30s"),
     ("pci_address", "0000:c5:00.0"),
@@ -160,3 +178,13 @@ def test_json_value_without_a_sign_of_a_host_is_not_searched(monkeypatch, value)
 @pytest.mark.parametrize("space", ["", " "])
 def test_host_field_is_found_in_any_case(name, space):
     assert has_other_host("config", f'{{"{name}":{space}"db.prod"}}')
+
+
+@pytest.mark.parametrize("dump", [json.dumps, lambda value: json.dumps(json.dumps(value))], ids=["JSON", "escaped"])
+def test_every_name_in_a_list_of_peers_is_replaced_but_no_other(dump):
+    def config(peers):
+        return dump({"peers": peers, "logs.web.prod": "index.web.prod"})
+
+    value = config([f"node-{number}.gossip.prod.example" for number in range(9)])
+    assert may_have_host(value.encode())
+    assert to_loopback("config", value) == ("config", config(["localhost"] * 9))

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.fuzz.targets.prober import learn_cluster_id
+from scapy_chitchat.fuzz.targets.prober import provoke_syn
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Line, connected_to, udp_socket
 from scapy_chitchat.replay import Tally, ToNode
@@ -72,10 +72,10 @@ def test_fuzzer_sends_again_after_a_closed_port_error(monkeypatch, udp_receiver,
 
 
 @closed_port_errors
-def test_learn_cluster_id_keeps_listening_after_a_closed_port_error(monkeypatch, udp_receiver, error):
+def test_provoke_syn_keeps_listening_after_a_closed_port_error(monkeypatch, udp_receiver, error):
     fail_once(monkeypatch, "sendto", error, then=1)
     fail_once(monkeypatch, "recv", error, then=syn_bytes("c"))
-    assert learn_cluster_id(udp_receiver.address, udp_receiver.address) == "c"
+    assert provoke_syn(udp_receiver.address, udp_receiver.address, lambda: False).cluster_id == "c"
 
 
 @closed_port_errors

@@ -13,6 +13,7 @@ from msgspec import structs
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSyn, encode, read_messages
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.capture.generated_cases import ENDS, EPOCH
+from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.codec import item_bytes
@@ -315,7 +316,7 @@ def test_peers_in_either_answer_count():
 
 
 def test_refusal_names_the_node_the_peer_and_the_way_out():
-    refusal = gate.remote_peer_refusal(LOCAL, REMOTE)
+    refusal = gate.why_node_is_unsafe(split_address(LOCAL), encode(Syn(digest=(entry(LOCAL), entry(REMOTE)))))
     assert refusal.startswith(f"the node at {LOCAL} has a peer on another machine ({REMOTE})")
     assert "--allow-remote" in refusal
 

@@ -87,3 +87,9 @@ def test_summary_counts_the_changed_values_of_every_pass(capture, tmp_path):
     path = capture([("grpc", "10.0.0.1:7281"), ("lag db-1:5432", "1"), ("state", "ready")])
     result = commands.run("replay", "--to-loopback", "--loop", 3, "-w", tmp_path / "out.pcapng", path)
     assert "changed     6 values" in result.stdout
+
+
+def test_summary_names_the_first_five_keys_that_changed(capture, tmp_path):
+    path = capture([("role", "worker"), *((f"url{number}", "http://db/") for number in range(7))])
+    printed = commands.output_of("replay", "--to-loopback", "-w", tmp_path / "out.pcapng", path)
+    assert "in keys such as url0, url1, url2, url3, url4\n" in printed

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``key_values``, which gives scripts the keys of a message with their owners."""
 
-
 import pytest
 from scapy.layers.inet import IP, UDP
 from scapy.sendrecv import sniff

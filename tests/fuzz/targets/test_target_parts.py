@@ -45,7 +45,7 @@ def test_prober_retries_with_the_other_version_and_identifies_the_node(udp_recei
         ignored_probe = udp_receiver.receive()
         second_probe, sender = udp_receiver.socket.recvfrom(100)
         udp_receiver.socket.sendto(encode(syn_ack([entry(node, heartbeat=42)], ())), sender)
-        prober.identify(answer.result())
+        prober.identify(answer.result(), can_restart=False, keep_trying=lambda: False)
         prober.learn_receiver(is_spawned=False)
 
     assert (decode(ignored_probe).version, decode(second_probe).version) == (0, 1)
@@ -82,7 +82,7 @@ def test_starter_waits_for_an_answer_and_identifies_the_node_only_once():
     starter = Starter(launcher, sockets=mock.Mock(), prober=prober)
     starter.start_node("seed")
     starter.start_node("seed")
-    prober.identify.assert_called_once_with(b"first answer")
+    prober.identify.assert_called_once_with(b"first answer", can_restart=True, keep_trying=mock.ANY)
     assert starter.starts == launcher.launch.call_count == launcher.begin_test.call_count == 2
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import re
 
-_RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
+RANDOM_CHARACTERS = "bcdfghjklmnpqrstvwxz2456789"
 """The characters that Kubernetes uses in generated names."""
+_RANDOM = f"[{RANDOM_CHARACTERS}]"
 _DEPLOYMENT_POD = re.compile(rf"(?P<deployment>.+)-{_RANDOM}{{6,10}}-{_RANDOM}{{5}}")
 """A Deployment's name, its ReplicaSet's hash and five random characters, as in quickwit-metastore-5d8f7c9b6-x2k4p."""
 _TRUNCATED_POD = re.compile(rf"(?=.{{63}}$)(?P<deployment>.+?)(-{_RANDOM}{{,10}})?{_RANDOM}{{5}}")

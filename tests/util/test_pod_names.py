@@ -3,7 +3,7 @@
 
 import pytest
 
-from scapy_chitchat.cluster.base.pod_names import deployment_of
+from scapy_chitchat.util.pod_names import deployment_of
 
 
 @pytest.mark.parametrize(
