@@ -38,13 +38,15 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
             be too large for a datagram.""",
     },
     ("replay",): {
-        1: """A capture couldn't be read to the end, messages from another cluster were skipped, the node stopped
-            answering or restarted, the kernel dropped datagrams, or `--verify` found that the node is missing data.""",
+        1: """A capture couldn't be read to the end, messages from another cluster were skipped, the
+            [safety checks](replay.md#what-gets-sent) refused the node or held back a part of a capture, the node
+            stopped answering or restarted, the kernel dropped datagrams, or `--verify` found that the node is missing
+            data.""",
     },
     ("fuzz run", "fuzz reproduce", "fuzz minimize", "fuzz corpus", "fuzz generate"): {
         2: "An option or argument is invalid, or refers to a file that can't be read, written or replaced.",
-        3: """The node wasn't tested, because it didn't start, didn't answer, or its port was already in use. This
-            doesn't apply to `fuzz generate`.""",
+        3: """The node wasn't tested, because it didn't start, didn't answer, may have peers on other machines, or its
+            port was already in use. This doesn't apply to `fuzz generate`.""",
         4: "scapy-chitchat itself failed, for example because the disk is full. This says nothing about the node.",
     },
     ("fuzz run",): {

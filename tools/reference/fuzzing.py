@@ -85,6 +85,14 @@ HOST_REPLACEMENTS = (
         '`"host": "db"`',
         "`localhost`",
     ),
+    ("A name with three parts, before port 22, 25, 389 or 636", "`ldap.prod.example:636`", "`localhost` as the name"),
+    (
+        "A name with three parts, under a key or field that ends in one of those five words, `seed`, `peer`, `broker` "
+        "or `server`, or in their plurals",
+        "`brokers=a.prod.example,b.prod.example`",
+        "`localhost` for each name",
+    ),
+    ("A flag", '`"is_host": "false"`', "the same value"),
     ("A PCI, MAC, email or wallet address", '`"pci_address": "0000:c5:00.0"`', "the same value"),
     (
         "A plain word with a number that isn't a well-known port, unless the key suggests an address",
@@ -240,12 +248,17 @@ def _sections_on_running() -> Iterator[str]:
     yield "## Which hosts are replaced"
     yield paragraph(
         """To keep traffic on your machine, the fuzzer replaces the hosts in the values it has learned. It recognizes
-        a host from the value and from its key or JSON field name:"""
+        a host from the value and from its key or field name. The last column is for the members that it simulates. When
+        it mutates captured messages, each host gets an address of its own instead, as with `replay --to-loopback`."""
     )
     yield table(("Value", "Examples", "What the node gets"), HOST_REPLACEMENTS)
     yield paragraph(
         """Any other host name looks like an ordinary word and reaches the node unchanged. So does a bare word in one
         of your own cases, such as `api_addr=garbage`."""
+    )
+    yield paragraph(
+        """If a finding from an earlier release has hosts that only this one recognizes, they're replaced when you
+        reproduce it. That might hide the bug, so a pass only counts if the node has the same values itself."""
     )
     yield "## How long to run"
     yield paragraph(
