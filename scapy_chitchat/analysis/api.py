@@ -8,18 +8,20 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from scapy_chitchat.analysis.formatting.nodes import lacks
-from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, parse_moment
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import CaptureSet, Unwrap
 from scapy_chitchat.capture.files.skipped import skipped_notes
 from scapy_chitchat.capture.inputs import Captures, capture_names
+from scapy_chitchat.capture.message_source import MessageSource
 from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cluster import Cluster, ClusterState, Settings
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.arguments import check_type
+from scapy_chitchat.util.times import parse_moment
+from scapy_chitchat.util.units import SECOND
 
 _MIN_NANOSECONDS = 10**10
 """A smaller number is almost certainly meant as seconds."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Literal
 
-from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.capture.time_range import TimeRange
 
 Use = Literal["counted", "context", "skipped"]
 """A "counted" message and its events are part of the result. A "context" message is only passed to the engine."""

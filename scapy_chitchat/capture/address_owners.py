@@ -29,6 +29,7 @@ from typing import TypeAlias
 from scapy_chitchat.capture.owner_clues import Clues
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.wire.protocol import MessageType
 
 Owner: TypeAlias = str | frozenset[str] | None
@@ -40,16 +41,15 @@ Names: TypeAlias = tuple[Owner, Owner]
 MAX_REMEMBERED = 200_000
 """Limits memory use. A table with more generations, digest entries or handshakes than this is emptied and rebuilt."""
 
-_SECOND = 10**9
 _MAX_CANDIDATES = 64
 """Limits the work per message. A fuzzer's capture can have thousands of generations at one address."""
 _MAX_REPEATS = 5
 """How many digests may repeat their sender's heartbeat. Only the Syns of one round do that."""
 _LONGEST_TURN = 30
 """A node that sends this many digests in a row, which takes several rounds, no longer shares its address."""
-_PLAUSIBLE_STARTS = range(1_420_070_400 * _SECOND, 4_102_444_800 * _SECOND)
+_PLAUSIBLE_STARTS = range(1_420_070_400 * SECOND, 4_102_444_800 * SECOND)
 """A generation ID is taken to be a start time if it is between the years 2015 and 2100."""
-_TIME_UNITS = (1, 10**3, 10**6, _SECOND)
+_TIME_UNITS = (1, 10**3, 10**6, SECOND)
 
 # Looking up an enum member is slow, and these are needed for every message.
 _SYN, _SYN_ACK, _ACK, _BAD_CLUSTER = MessageType.Syn, MessageType.SynAck, MessageType.Ack, MessageType.BadCluster

@@ -8,13 +8,13 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from operator import attrgetter
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.loss_accounting import MAX_COUNTED
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis.problem import duration, extent, names, short
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.diagnosis.problem import duration, extent
+from scapy_chitchat.util.text import counted, names, short
+from scapy_chitchat.util.units import SECOND
 
 
 def is_judged(reach: Reach) -> bool:

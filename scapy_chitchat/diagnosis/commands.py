@@ -14,11 +14,11 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.episode import Episode, Period, Selector, Suggestion
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.units import SECOND
 
 _MAX_VALUE_LENGTH = 255
 _MAX_ADDRESSES = 4

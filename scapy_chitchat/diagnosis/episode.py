@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
+from scapy_chitchat.util.units import SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.diagnosis.history import Outage

@@ -20,7 +20,6 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.split import Split
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.reachability import Reach
@@ -30,6 +29,7 @@ from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.ignored_nodes import ignored_nodes
 from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.readiness import not_ready
+from scapy_chitchat.util.units import SECOND
 
 _OVER_AFTER = 10 * SECOND
 """How long we keep finding an episode after its last event. This has to be longer than the time between two polls, or

@@ -22,13 +22,13 @@ from typing import Literal, NamedTuple
 from msgspec.structs import replace
 
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode
 from scapy_chitchat.diagnosis.roles import Roles
 from scapy_chitchat.diagnosis.turnover import Turnover
+from scapy_chitchat.util.units import SECOND
 
 _STARTUP = 30 * SECOND
 """A node that announces its shutdown this soon after starting has failed to start. If this is too short, a crash loop

@@ -10,7 +10,8 @@ from scapy_chitchat.cluster.results.member_history import IgnoredNode
 from scapy_chitchat.diagnosis.commands import for_nodes
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.problem import duration, short
+from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.util.text import short
 
 _ADVICE = "Give it a higher generation ID every time it starts, such as the current time."
 _ADVICE_WHILE_IGNORED = "Restart it with a higher generation ID, and use a new one for every start."

@@ -19,7 +19,6 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.episode import (
     DETECTION_LAG,
     Episode,
@@ -30,6 +29,7 @@ from scapy_chitchat.diagnosis.episode import (
     union,
 )
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
+from scapy_chitchat.util.units import SECOND
 
 _LONG_EPISODE = 30 * SECOND
 """A fault that lasted this long in total stays a warning after it is over. Lower it, and passing glitches spoil the

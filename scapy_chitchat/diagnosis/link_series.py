@@ -23,11 +23,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Failures, Words, union
 from scapy_chitchat.diagnosis.problem import ProblemKind
+from scapy_chitchat.util.units import SECOND
 
 _MIN_PATIENCE = 10 * SECOND
 """A series isn't over until at least this long after its last failure. With less, an intermittent fault breaks up into

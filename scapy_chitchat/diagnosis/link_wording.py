@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import Literal
 
-from scapy_chitchat.cluster.base.units import MILLISECOND
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
 from scapy_chitchat.diagnosis.commands import read_between
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.link_series import LinkCount
-from scapy_chitchat.diagnosis.problem import milliseconds, names, short, side
+from scapy_chitchat.diagnosis.problem import milliseconds, side
 from scapy_chitchat.diagnosis.wording import CHECKS, tense, verb
+from scapy_chitchat.util.text import names, short
+from scapy_chitchat.util.units import MILLISECOND
 
 _CHECK_MTU = "Check whether IP fragments are being dropped or the MTU is too small."
 

@@ -24,11 +24,11 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage
+from scapy_chitchat.util.units import SECOND
 
 
 def with_destinations(clusters: Sequence[ClusterFacts]) -> Iterator[tuple[ClusterFacts, Iterator[ClusterFacts]]]:

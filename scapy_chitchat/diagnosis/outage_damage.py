@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.history import Outage
 from scapy_chitchat.diagnosis.roles import Roles
+from scapy_chitchat.util.units import SECOND
 
 _LONG_OUTAGE = 30 * SECOND
 """The downtime at which a restart, a replacement or a shutdown is no longer routine. Lower it, and ordinary rollouts

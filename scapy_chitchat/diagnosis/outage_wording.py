@@ -11,14 +11,14 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
 from scapy_chitchat.diagnosis.episode import Episode, Span, Suggestion, Words, total_length, union
 from scapy_chitchat.diagnosis.history import Outage, OutageHistory
-from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
+from scapy_chitchat.diagnosis.problem import duration, extent, how_often
 from scapy_chitchat.diagnosis.roles import UNKNOWN
 from scapy_chitchat.diagnosis.wording import CRASHES_OR_ROLLOUTS, EITHER_SIDE, STALLED_OR_CUT_OFF, verb
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.util.text import counted, names, short
+from scapy_chitchat.util.units import SECOND
 
 _IF_NO_ROLLOUT = "If this wasn't a rollout, check the logs of the processes that exited."
 

@@ -42,7 +42,6 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Episode, Period, is_likely_to_recur, union
@@ -54,6 +53,7 @@ from scapy_chitchat.diagnosis.outage_pool import OutagePool, Wording
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 from scapy_chitchat.diagnosis.repeated_exits import RepeatedExits
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
+from scapy_chitchat.util.units import SECOND
 
 _MAX_DRAIN = 300 * SECOND
 """How long Quickwit tries to drain an indexer before it gives up."""

@@ -16,7 +16,6 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
@@ -26,6 +25,7 @@ from scapy_chitchat.diagnosis.history import OutageHistory
 from scapy_chitchat.diagnosis.incidents import OUTAGES
 from scapy_chitchat.diagnosis.problem import Severity
 from scapy_chitchat.diagnosis.roles import STEADY, Roles
+from scapy_chitchat.util.units import SECOND
 
 READINESS_KEYS = ("readiness", "ingester.status")
 """The keys in which a Quickwit node says whether it can do its job."""

@@ -21,10 +21,10 @@ from itertools import accumulate, pairwise
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, Span, total_length, union
 from scapy_chitchat.util.pod_names import deployment_of
+from scapy_chitchat.util.units import SECOND
 
 Role = frozenset[str]
 """The services of a node, or the name of its workload."""

@@ -31,9 +31,9 @@ from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role, Roles
+from scapy_chitchat.util.units import SECOND
 
 _OVERLAP = 120 * SECOND
 """How far ahead of a leaver its replacement may join. If this is too short, slow rollouts look like lost nodes. If

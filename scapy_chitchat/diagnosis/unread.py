@@ -12,12 +12,13 @@ from collections.abc import Sequence
 from math import inf
 
 from scapy_chitchat.capture.counters import Counters, filtered_messages
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.assessment import ClusterAssessment
 from scapy_chitchat.diagnosis.episode import DETECTION_LAG, MANY_REQUESTS, Period, Span, total_length
 from scapy_chitchat.diagnosis.incidents import Incident
-from scapy_chitchat.diagnosis.problem import duration, names
+from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.util.text import names
+from scapy_chitchat.util.units import SECOND
 
 _PROOF = 30 * SECOND
 """How long a fault has to last before or after an unread period to be reported on the strength of that part."""

@@ -8,9 +8,9 @@ from statistics import median_low
 
 from scapy_chitchat.diagnosis.commands import read_from, timeline
 from scapy_chitchat.diagnosis.episode import Episode, Words
-from scapy_chitchat.diagnosis.problem import duration, extent, how_often, milliseconds, names, short
+from scapy_chitchat.diagnosis.problem import duration, extent, how_often, milliseconds
 from scapy_chitchat.diagnosis.wording import CRASHES_OR_ROLLOUTS, EITHER_SIDE, STALLED_OR_CUT_OFF, tense
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.util.text import counted, names, short
 
 Amounts = Mapping[str, Sequence[int]]
 """The ``Occurrence.amount`` of each occurrence, by node_id."""

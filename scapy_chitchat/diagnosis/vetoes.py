@@ -24,7 +24,6 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.veto_wording as wording
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
@@ -42,6 +41,7 @@ from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import possibly_cut_off, shut_down_cleanly
 from scapy_chitchat.diagnosis.incidents import Incident
 from scapy_chitchat.diagnosis.problem import ProblemKind
+from scapy_chitchat.util.units import SECOND
 
 _SLOW_ROUNDS = 0.25
 """The median response time, in rounds, that is too slow even if all links are equally slow. A lower value would warn

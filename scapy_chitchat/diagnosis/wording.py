@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.split import Split
 from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
 from scapy_chitchat.diagnosis.commands import for_nodes, read_from, timeline
 from scapy_chitchat.diagnosis.episode import Episode, Suggestion, Words
-from scapy_chitchat.diagnosis.problem import ProblemKind, duration, extent, listed, names, short, side
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.diagnosis.problem import ProblemKind, duration, extent, side
+from scapy_chitchat.util.text import counted, listed, names, short
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 CHECKS: dict[ProblemKind, str] = {

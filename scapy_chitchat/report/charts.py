@@ -17,10 +17,8 @@ from typing import TypeVar
 
 import msgspec
 
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Place
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND, Views
 from scapy_chitchat.cluster import ClusterState, Step
-from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins
 from scapy_chitchat.report.collector import Collected
@@ -29,7 +27,9 @@ from scapy_chitchat.report.propagation import EDGES, ChangeTimes, Spread
 from scapy_chitchat.report.texts import SHORT_NAME, Names
 from scapy_chitchat.report.timeline import Timeline
 from scapy_chitchat.report.traffic import TYPES, DigestSize
-from scapy_chitchat.util.text import counted, natural_order, short_names
+from scapy_chitchat.util.text import counted, natural_order, short, short_names
+from scapy_chitchat.util.times import Clock, Place
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MAX_SIDE = 300

@@ -20,16 +20,16 @@ from plotly.offline import get_plotlyjs
 
 from scapy_chitchat.analysis.conditions import Members
 from scapy_chitchat.analysis.formatting.nodes import confidence, doubts, guesses
-from scapy_chitchat.analysis.formatting.times import Clock, date_text
 from scapy_chitchat.analysis.verdict import PartVerdict
 from scapy_chitchat.cluster import ClusterState, Estimates, Step
-from scapy_chitchat.diagnosis.problem import duration, short
+from scapy_chitchat.diagnosis.problem import duration
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.report import summary, texts
 from scapy_chitchat.report.charts import Charts, charts
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.timeline import timeline
-from scapy_chitchat.util.text import counted
+from scapy_chitchat.util.text import counted, short
+from scapy_chitchat.util.times import Clock, date_text
 
 
 @dataclass

@@ -12,14 +12,14 @@ from msgspec import UNSET
 
 from scapy_chitchat.analysis.conditions import Members
 from scapy_chitchat.analysis.formatting.events import when
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.analysis.verdict import PartVerdict
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.diagnosis.problem import ProblemKind, Severity, listed, names
+from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.report.timeline import Look, look_of
 from scapy_chitchat.report.traffic import Traffic
-from scapy_chitchat.util.text import counted, natural_order
+from scapy_chitchat.util.text import counted, listed, names, natural_order
+from scapy_chitchat.util.times import Clock
 
 MAX_PROBLEMS = 50
 """The most problems that the summary lists."""

@@ -15,9 +15,10 @@ import msgspec
 
 from scapy_chitchat.analysis.conditions import MemberHistory, Members, Restart
 from scapy_chitchat.analysis.conditions.status import Condition, Status
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Place
-from scapy_chitchat.diagnosis.problem import duration, short
-from scapy_chitchat.util.text import counted, natural_order, short_names
+from scapy_chitchat.diagnosis.problem import duration
+from scapy_chitchat.util.text import counted, natural_order, short, short_names
+from scapy_chitchat.util.times import Clock, Place
+from scapy_chitchat.util.units import SECOND
 
 MAX_ROWS = 80
 """The maximum number of rows. Members in trouble are the last to be left out."""

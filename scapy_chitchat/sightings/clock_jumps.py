@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from scapy_chitchat.sightings.clocks import Clocks
 from scapy_chitchat.sightings.endpoints import SYN, Sighting
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 MAX_BACKWARD_STEP = 100 * MILLISECOND
 """A smaller step back between two frames is ordinary reordering. Anything from here on is examined as a jump."""

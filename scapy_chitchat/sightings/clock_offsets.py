@@ -23,7 +23,7 @@ from statistics import median
 from typing import NamedTuple
 
 from scapy_chitchat.sightings.endpoints import Direction, Sighting
-from scapy_chitchat.sightings.units import MILLISECOND
+from scapy_chitchat.util.units import MILLISECOND
 
 TOLERANCE = MILLISECOND // 20
 """Smaller changes in an offset are ignored as noise. Each correction means sorting the whole buffer again."""

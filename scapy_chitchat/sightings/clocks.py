@@ -16,8 +16,8 @@ from typing import NamedTuple
 from scapy_chitchat.capture import Datagram
 from scapy_chitchat.capture.files.series import series_of
 from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, TOLERANCE, CapturePair, Offset, OffsetMeter
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 from scapy_chitchat.util.text import counted, one_line
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 MIN_REPORTED = MILLISECOND // 10
 """Smaller corrections are applied without being reported. The report shows tenths of a millisecond."""

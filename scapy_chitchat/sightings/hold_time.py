@@ -21,7 +21,7 @@ from collections.abc import Collection
 
 from scapy_chitchat.sightings.clocks import Clocks
 from scapy_chitchat.sightings.rotation import RotatedFiles
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 HOLD_TIME = 20 * MILLISECOND
 """The normal hold time. A frame that is captured later than this stays out of order, but a longer time would delay all

@@ -25,7 +25,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.sightings.clocks import Clocks
 from scapy_chitchat.sightings.copies import Copies
 from scapy_chitchat.sightings.endpoints import ACK, BAD_CLUSTER, SYN, SYN_ACK, Direction, Sighting
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 MAX_REORDERING = 100 * MILLISECOND
 """The furthest that a message is moved. With a much higher limit, an answer whose request wasn't captured could pull

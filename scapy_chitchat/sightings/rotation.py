@@ -22,7 +22,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.outlines import heartbeats
 from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK
 from scapy_chitchat.sightings.heartbeats import digest_in
-from scapy_chitchat.sightings.units import MILLISECOND, SECOND
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 from scapy_chitchat.wire.headers import stated_type
 
 MAX_OVERLAP = 100 * MILLISECOND

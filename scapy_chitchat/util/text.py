@@ -13,6 +13,12 @@ from typing import TypeAlias
 _escape = codecs.lookup("unicode_escape").encode
 
 
+_MAX_NAME_LENGTH = 96
+
+EARLIER = " (earlier)"
+"""The suffix for a generation that a newer one has replaced."""
+
+
 def printable(value: object) -> str:
     """Return a value as a string that can't control a terminal, by escaping all unprintable characters.
 
@@ -178,3 +184,24 @@ def matches(patterns: Patterns, value: str | None) -> bool:
 def either(values: Iterable[str]) -> str:
     """Return the values of an option that was given once or more, as in ``'a' or 'b'``."""
     return " or ".join(map(repr, values))
+
+
+def short(name: object) -> str:
+    """Return a name as printable text, truncated to 96 characters."""
+    text = printable(name)
+    return text if len(text) <= _MAX_NAME_LENGTH else f"{text[:_MAX_NAME_LENGTH]}…"
+
+
+def listed(items: Iterable[str]) -> str:
+    """Join one or more strings: ``a, b and c``."""
+    *others, last = items
+    return f"{', '.join(others)} and {last}" if others else last
+
+
+def names(node_ids: Sequence[str], limit: int = 5) -> str:
+    """List up to ``limit`` node_ids, and count the rest: ``a and b``, ``a, b and 3 more``."""
+    shown = [short(node_id) for node_id in node_ids[:limit]]
+    more = len(node_ids) - len(shown)
+    if more:
+        return f"{', '.join(shown)} and {more:,} more"
+    return listed(shown) if shown else ""

@@ -6,7 +6,7 @@ from datetime import datetime, timezone
 import pytest
 
 from scapy_chitchat import CaptureError, analyze_captures, read_messages
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, THREE_NODES_PCAP
 from tests.support.commands import run

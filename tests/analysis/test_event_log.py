@@ -8,8 +8,8 @@ import pytest
 from scapy_chitchat.analysis.event_log import MAX_ENTRIES, REPEATING, Log
 from scapy_chitchat.analysis.formatting.events import together
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 from tests.support.captures import STORY_PCAP
 from tests.support.engine_runs import cached_engine_run
 

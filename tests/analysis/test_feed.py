@@ -8,9 +8,10 @@ from unittest.mock import Mock
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange
 from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.util.units import SECOND
 from tests.support.captures import THREE_NODES_PCAP
 
 FIRST_MESSAGE = 100 * SECOND

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from scapy_chitchat import CaptureError, Cluster, analyze_captures, decode, encode, read_messages
-from scapy_chitchat.analysis.formatting.times import date_text, generation_text
+from scapy_chitchat.util.times import date_text, generation_text
 from tests.support.capture_files import (
     RAW_IP,
     interface_block,

@@ -5,8 +5,8 @@ import json
 from decimal import Decimal
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import (
     A,
     B,

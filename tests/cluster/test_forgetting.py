@@ -10,8 +10,8 @@ from types import FunctionType, ModuleType
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import Sections
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_gossip import split_address
 from tests.support.scripted_messages import (
     START,

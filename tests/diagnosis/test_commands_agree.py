@@ -11,12 +11,12 @@ from typing import NamedTuple
 import pytest
 
 from scapy_chitchat.analysis.formatting.nodes import key_count
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.analysis.formatting.views import without_overdue_verdicts
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.screens import header
 from scapy_chitchat.watch.style.names import NodeNames
 from tests.support import PCAPS

@@ -11,8 +11,8 @@ import time
 import pytest
 
 from scapy_chitchat import analyze_captures, read_messages
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import COMMAND, run

@@ -4,8 +4,8 @@
 import pytest
 
 from scapy_chitchat import Cluster
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS, ROOT
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.diagnosing import diagnose_capture

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from scapy_chitchat import analyze_captures
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.trust.stories import EPOCH
 

@@ -11,12 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from scapy_chitchat.analysis.conditions.faults import _status_of
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.incidents import incidents_of
 from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.log import EpisodeLog
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 from tests.support.diagnosing import cluster_facts
 
 NOW = 100

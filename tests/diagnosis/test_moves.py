@@ -13,8 +13,8 @@ from math import inf
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import START, Entry, ScriptedEngine, ScriptedNode
 
 CAPTURE_SECONDS = 75

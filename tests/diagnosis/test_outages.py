@@ -9,9 +9,9 @@ test_turnover.py covers nodes that are replaced under a new name.
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.diagnosis.episode import is_likely_to_recur
+from scapy_chitchat.util.units import SECOND
 from tests.support.histories import diagnose_lifetimes, lifetime, problem_summaries, restarted_lifetimes
 
 

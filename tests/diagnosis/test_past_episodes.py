@@ -12,8 +12,8 @@ from typing import NamedTuple
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.diagnosing import METASTORE, GossipingCluster, copy_period, diagnose_capture, diagnose_text

@@ -6,7 +6,7 @@ Most tests script a cluster whose nodes gossip once a second. The last ones use 
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run

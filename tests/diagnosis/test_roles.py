@@ -3,9 +3,9 @@
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.roles import Roles
+from scapy_chitchat.util.units import SECOND
 
 NOW = 500
 

@@ -3,8 +3,8 @@
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.util.units import SECOND
 from tests.support.histories import END, StubEngine, lifetime
 
 

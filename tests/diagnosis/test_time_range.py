@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run

@@ -14,10 +14,10 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.util.units import SECOND
 from tests.support.histories import StubEngine, diagnose_lifetimes, lifetime, problem_summaries
 
 # --- the pods of a Deployment ---

@@ -8,11 +8,11 @@ summary such as "warning lossy a" has an entry's severity, kind and nodes.
 import pytest
 
 from scapy_chitchat import diagnosis
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.vetoes import slow_answers
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 from tests.support.diagnosing import cluster_facts
 from tests.support.histories import diagnose_lifetimes, lifetime, problem_summaries, restarted_lifetimes
 

@@ -8,7 +8,7 @@ from scapy.layers.inet import IP, UDP
 
 from scapy_chitchat import Chitchat, decode, encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.commands.fuzz.options import open_corpus
+from scapy_chitchat.cli.commands.fuzz.node_options import open_corpus
 from scapy_chitchat.fuzz import Campaign, Plan
 from scapy_chitchat.fuzz.seeds import loopback_seeds
 from scapy_chitchat.net.packets import Endpoints

@@ -6,12 +6,13 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 
 from scapy_chitchat import analyze_captures
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cluster import Glance, Judged
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report import charts
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.scripted_gossip import A, B, ScriptedGossip
 

@@ -5,12 +5,12 @@ from collections import Counter
 from unittest.mock import Mock
 
 from scapy_chitchat.cluster import Cluster, Event
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic import cluster_ids, decoding
 from scapy_chitchat.report.collector import MAX_CLUSTERS, Collector
 from scapy_chitchat.report.propagation import ChangeTimes
 from scapy_chitchat.report.texts import count_rows
 from scapy_chitchat.sightings import heartbeats, sent_messages
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_gossip import ScriptedGossip
 
 

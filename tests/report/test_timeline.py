@@ -7,8 +7,9 @@ import pytest
 
 from scapy_chitchat.analysis.conditions import MemberHistory, Members, Restart
 from scapy_chitchat.analysis.conditions.status import Condition, Span, Status
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.report import timeline
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from tests.support import ROOT
 from tests.support.member_views import (
     METASTORE_KILLED_PCAP,

@@ -3,13 +3,13 @@
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.endpoints import Endpoint, NetworkPlace
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_gossip import (
     A,
     B,

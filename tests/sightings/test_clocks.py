@@ -9,8 +9,8 @@ import re
 import pytest
 
 from scapy_chitchat import sent_messages
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, _first_after_step
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_gossip import (
     A,
     B,

@@ -10,10 +10,10 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Splits
 from scapy_chitchat.cluster.inference.split import Split, node_ids
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import Entry, digest_columns
 
 NOW = 100

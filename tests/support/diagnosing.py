@@ -11,10 +11,10 @@ from typing import Any
 
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
+from scapy_chitchat.util.units import SECOND
 from tests.support.commands import run
 from tests.support.scripted_messages import Entry, ScriptedEngine, ScriptedNode, Section, kv
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 
 
 class EngineRun(NamedTuple):

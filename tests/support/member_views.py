@@ -8,7 +8,7 @@ import json
 import re
 from functools import cache
 
-from scapy_chitchat.diagnosis.problem import short
+from scapy_chitchat.util.text import short
 from tests.support import PCAPS, ROOT
 from tests.support.commands import run
 from tests.support.watching import last_watch_snapshot, member_table

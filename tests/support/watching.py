@@ -16,11 +16,11 @@ from typing import Any
 from textual.pilot import Pilot
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.formatting.times import Zone
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.problem import Problem, sort_key
+from scapy_chitchat.util.times import Zone
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.backend.model import WatchModel

@@ -6,7 +6,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch.backend.model import WatchModel
 from tests.support.captures import THREE_NODES_PCAP
 

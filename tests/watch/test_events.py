@@ -3,8 +3,8 @@
 
 from itertools import islice
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import Settings
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.model import WatchModel
 from scapy_chitchat.watch.style import colors

@@ -6,11 +6,11 @@ import pytest
 
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.times import SECOND
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend import model
 from scapy_chitchat.watch.backend.verdict import Level, verdict_on

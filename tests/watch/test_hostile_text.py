@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that markup and control characters in names and values stay plain text on every screen."""
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.style.names import NodeNames
 from tests.support.capture_files import write_payloads

@@ -4,7 +4,7 @@
 It reads no clock, so the tests pass one in. ``advance_towards(frame_time, clock)`` returns whether that frame is due.
 """
 
-from scapy_chitchat.analysis.formatting.times import SECOND
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch.backend.playback import Playback
 
 

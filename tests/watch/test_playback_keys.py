@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.formatting.times import SECOND
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch.screens import host
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.watching import (

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from scapy_chitchat.analysis.event_log import MAX_ENTRIES
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.recent_events import RecentEvents
 from scapy_chitchat.watch.rows.base import number_cell

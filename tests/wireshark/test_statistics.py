@@ -8,9 +8,9 @@ from collections import Counter, defaultdict
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, Cluster, KeyValueOp, NodeOp, read_messages
-from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.util.times import generation_text
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
 from tests.support.capture_files import write_datagrams

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Formats times, events and nodes as text, for all commands.
+"""Formats events and nodes as text, for all commands.
 
-Read events.py first: it has a sentence for each kind of event. times.py also parses the times that users type.
+Read events.py first: it has a sentence for each kind of event.
 """

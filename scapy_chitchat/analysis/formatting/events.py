@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import UNSET
 
-from scapy_chitchat.analysis.formatting.times import Clock, generation_text
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.diagnosis.problem import duration, side
 from scapy_chitchat.util.text import counted, printable
+from scapy_chitchat.util.times import Clock, generation_text
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 STYLES = {

@@ -14,8 +14,7 @@ from typing import Annotated, ClassVar
 
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.analysis.formatting.events import quoted
-from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, lacks
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock, generation_text
+from scapy_chitchat.analysis.formatting.nodes import gaps, lacks
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.cli.common import console, counted
@@ -30,12 +29,15 @@ from scapy_chitchat.cli.printing.terminal_width import (
     terminal_width,
     wrapped,
 )
-from scapy_chitchat.cli.reading.file_input import FileInput, finish
+from scapy_chitchat.cli.reading.analysis_end import finish
+from scapy_chitchat.cli.reading.file_input import FileInput
 from scapy_chitchat.cluster import Cluster, Step
 from scapy_chitchat.cluster.inference.propagation import LateStep, OldStep
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.closed_output import only_printing
-from scapy_chitchat.util.text import literal, matches, name_in_table, printable
+from scapy_chitchat.util.text import EARLIER, literal, matches, name_in_table, printable
+from scapy_chitchat.util.times import Clock, generation_text
+from scapy_chitchat.util.units import SECOND
 
 _MIN_BAR_WIDTH = 4
 _MAX_BAR_WIDTH = 40

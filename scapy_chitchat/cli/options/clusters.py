@@ -6,13 +6,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated, ClassVar, cast, get_args
 
-from scapy_chitchat.analysis.formatting.times import Zone
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.cli.options.shared import OUTPUT
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.settings import RulesName
 from scapy_chitchat.util.text import Patterns
+from scapy_chitchat.util.times import Zone
 from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 

@@ -15,7 +15,6 @@ from scapy_chitchat.util.shell import install_command
 
 _NEEDED_BY_EVERY_COMMAND = (
     "scapy_chitchat.records.errors",  # for invalid messages
-    "scapy_chitchat.cluster.traffic.cluster_ids",  # for --cluster-id
     "cramjam",  # for legacy zstd frames
     "rich.console",
     "rich.table",

@@ -24,13 +24,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TextIO, TypeVar
 
-from scapy_chitchat.analysis.formatting.times import TimeRange
-from scapy_chitchat.analysis.message_filters import Selection, cluster_finder
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, Frame
 from scapy_chitchat.capture.address_owners import AddressOwners, Names
 from scapy_chitchat.capture.datagrams import bundled, unbundled
 from scapy_chitchat.capture.owner_clues import Clues, clues_in
+from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cli.common import complain, hush_scapy, prepare_streams, worker_errors
+from scapy_chitchat.cli.options.message_filters import Selection, cluster_finder
 from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
 from scapy_chitchat.records.outlines import excess_growth

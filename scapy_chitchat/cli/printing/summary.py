@@ -4,13 +4,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from scapy_chitchat.cli.common import console
 from scapy_chitchat.cli.printing.tables import table
 from scapy_chitchat.cli.printing.terminal_width import Fit, print_fitted
-from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.util.text import one_line, printable
 
@@ -166,8 +165,8 @@ def print_stats(
     print_fitted(console(stderr=stderr), table("Reading", ["what"], ["count"], rows))
 
 
-def show_tables(files: Mapping[str, int], rows: Mapping[str, int], folder: str) -> None:
-    """Print how many ``files`` and ``rows`` of each table an export has written to ``folder``."""
-    cells = [[name, f"{rows.get(name, 0):,}", f"{files[name]:,}"] for name in TABLES if files.get(name)]
+def show_tables(tables: Iterable[str], files: Mapping[str, int], rows: Mapping[str, int], folder: str) -> None:
+    """Print how many ``files`` and ``rows`` of each of the ``tables`` an export has written to ``folder``."""
+    cells = [[name, f"{rows.get(name, 0):,}", f"{files[name]:,}"] for name in tables if files.get(name)]
     if cells:
         print_fitted(console(), table(f"Tables in {one_line(folder)}", ["table"], ["rows", "files"], cells))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The basics that the whole engine uses: settings, units of time, each cluster's clock, events, and grouping.
+"""The basics that the whole engine uses: settings, each cluster's clock, events, and grouping.
 
 Read events.py first, which defines what the engine reports. emitter.py stamps each event with the time from clock.py.
 """

@@ -25,12 +25,12 @@ import msgspec
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.base.events import Json, Result, seconds
 from scapy_chitchat.cluster.base.settings import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import Version
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import as_patterns
+from scapy_chitchat.util.units import SECOND
 
 Why = Literal["no-round", "gap", "stuck", "not-read", "silent"]
 """Why an observer doesn't have a version: nobody has sent it there (``no-round``), a section couldn't be applied

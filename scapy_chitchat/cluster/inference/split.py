@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 
 
 class Announcement(NamedTuple):

@@ -24,7 +24,6 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
 
 from scapy_chitchat.cluster.base.clock import ClusterClock
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.hearing import HeartbeatHistory
 from scapy_chitchat.cluster.inference.split import Split, node_ids
 from scapy_chitchat.cluster.inference.timing import Timing
@@ -35,6 +34,7 @@ from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.peers import RecentPairs
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.pod_names import deployment_of
+from scapy_chitchat.util.units import SECOND
 
 _MIN_LOST = 3
 _LONG_RESTART = 30 * SECOND

@@ -16,11 +16,11 @@ from collections import deque
 from statistics import median
 
 from scapy_chitchat.cluster.base.settings import Settings
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, initial_interval_above
 from scapy_chitchat.cluster.nodes.rounds import PEERS_PER_ROUND, Rounds
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 _SAMPLES = 1000
 """How many recent observations an estimate is based on. More are steadier, but slower to follow a change."""

@@ -21,12 +21,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.restarts import OwnHeartbeat, RestartDetector
 from scapy_chitchat.cluster.nodes.stated_versions import StatedVersions
 from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.cluster.traffic.inbox import Inbox
+from scapy_chitchat.util.units import SECOND
 
 _MIN_STALL = 3 * SECOND
 """The shortest stall that is recorded as an absence. A lower limit would report harmless hiccups, and a higher one

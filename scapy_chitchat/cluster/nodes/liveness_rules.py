@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 
 ROUNDS_UNTIL_SILENT = 5
 """How many rounds without a message make a node silent. Fewer would mistake a little packet loss for a pause, and more

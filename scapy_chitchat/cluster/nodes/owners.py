@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.base.grouping import grouped
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.idle_periods import IdlePeriods
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
@@ -25,6 +24,7 @@ from scapy_chitchat.cluster.traffic.addresses import why_unreachable
 from scapy_chitchat.cluster.traffic.digests import Numbers, Places
 from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 
 
 class Owners:

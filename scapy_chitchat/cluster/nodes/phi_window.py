@@ -22,8 +22,8 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster.base.settings import Settings
-from scapy_chitchat.cluster.base.units import MICROSECOND, SECOND
 from scapy_chitchat.cluster.traffic.digests import LONG
+from scapy_chitchat.util.units import MICROSECOND, SECOND
 
 _MAX_MICROSECONDS = 2**32 - 1
 """The longest interval that fits in a window's four-byte slots, in microseconds. It is over an hour."""

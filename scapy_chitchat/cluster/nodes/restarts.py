@@ -18,8 +18,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import MAX_DATAGRAM_DELAY
+from scapy_chitchat.util.units import SECOND
 
 _RESTART_SPEEDUP = 4
 """How many times faster than before we believe that a heartbeat can increase after a restart. If this is too low,

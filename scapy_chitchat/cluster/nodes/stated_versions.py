@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import MAX_DATAGRAM_DELAY
+from scapy_chitchat.util.units import SECOND
 
 _OLD_AFTER = 5 * SECOND
 """A new value is normally sent in the same handshake as the first digest that lists its version."""

@@ -7,13 +7,13 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from scapy_chitchat.cluster.base.events import Result
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.loss_accounting import MISSING_SHARE
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import printable
+from scapy_chitchat.util.units import SECOND
 
 GenerationPair = tuple[int, int | None, Pair]
 """The generation that sends, the generation that receives (None if it is unknown), and the messages."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.tracker import Tracker
+from scapy_chitchat.util.units import SECOND
 
 
 class Estimate(msgspec.Struct, frozen=True, gc=False):

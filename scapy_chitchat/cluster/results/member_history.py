@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.life import Absence, Life
@@ -21,6 +20,7 @@ from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.unread import UnreadPeriods
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.util.time_counts import TimeCounts
+from scapy_chitchat.util.units import SECOND
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""

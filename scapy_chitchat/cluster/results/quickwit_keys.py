@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
 from scapy_chitchat.cluster.nodes.version_ranges import add_range, subtract_range
+from scapy_chitchat.util.units import SECOND
 
 YEAR = 365 * 86400 * SECOND
 """A generation_id is taken to be a timestamp if it is this close to the time at which the generation appeared."""

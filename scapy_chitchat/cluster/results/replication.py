@@ -8,8 +8,8 @@ that is still at 40 is *starved*, provided that a third node did get version 50.
 
 from __future__ import annotations
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.util.units import SECOND
 
 _MIN_RATE_SECONDS = 10
 """The shortest period over which we calculate a write rate. Over a shorter one, a single burst would dominate."""

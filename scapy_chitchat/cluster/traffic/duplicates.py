@@ -16,8 +16,8 @@ from collections import deque
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.util.units import SECOND
 
 _REMEMBER_FOR = SECOND
 """How long we wait for a copy. This has to cover the delay of the link."""

@@ -24,9 +24,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest
+from scapy_chitchat.util.units import SECOND
 
 MAX_MESSAGES = 1024
 """The most messages that can wait at one node. This is more than a real socket buffer holds."""

@@ -23,9 +23,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST
 from scapy_chitchat.cluster.traffic.inbox import Delivered
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.traffic.decoding import ReadSection

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Iterator
 from math import inf
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.inbox import Delivered
 from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.util.units import SECOND
 
 _TIMEOUT_ROUNDS = 3
 """How many gossip rounds we wait. Fewer would mistake late answers for lost ones, and more would delay the events."""

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from dataclasses import dataclass
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.util.time_counts import TimeCounts
+from scapy_chitchat.util.units import SECOND
 
 _MIN_SIGNS = 16
 """How many truncated Syns and Acks in a row begin a period. A capture that merely loses frames hardly ever has that."""

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the ``fuzz`` commands do, without their options and their printing.
 
-Read campaign.py first, which is ``fuzz run``. reproduction.py and minimization.py work on a stored finding, and
-case_files.py writes the output of ``fuzz generate``. The work of ``fuzz corpus`` is in coverage/corpus.py.
+Read campaign.py first, which is ``fuzz run``. reproduction.py and minimization.py work on a stored finding.
+The work of ``fuzz corpus`` is in coverage/corpus.py.
 """

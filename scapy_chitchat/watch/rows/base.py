@@ -6,8 +6,8 @@ from __future__ import annotations
 from math import inf
 from typing import NamedTuple
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.util.text import natural_order, one_line
+from scapy_chitchat.util.times import Clock
 
 
 class TableColumn(NamedTuple):

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from scapy_chitchat.analysis.formatting.events import when
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.diagnosis.problem import SEVERITIES
 from scapy_chitchat.util.text import one_line
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, row
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames

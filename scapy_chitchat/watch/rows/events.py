@@ -13,11 +13,10 @@ from msgspec.structs import replace
 from scapy_chitchat.analysis.conditions.status import Condition
 from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.analysis.formatting.events import AFTERMATH, STYLES, is_old_value, together
-from scapy_chitchat.analysis.formatting.nodes import EARLIER
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.net.addresses import as_in_packets
-from scapy_chitchat.util.text import one_line, printable, without_middle
+from scapy_chitchat.util.text import EARLIER, one_line, printable, without_middle
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.backend.recent_events import is_readiness_change, is_routine
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, row, time_cell

@@ -8,11 +8,12 @@ from itertools import takewhile
 from scapy_chitchat.analysis.conditions import MemberHistory
 from scapy_chitchat.analysis.conditions.status import Condition, Status
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count
-from scapy_chitchat.analysis.formatting.times import SECOND, generation_text
 from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.text import natural_order, printable
+from scapy_chitchat.util.times import generation_text
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, number_cell, row
 from scapy_chitchat.watch.style import colors

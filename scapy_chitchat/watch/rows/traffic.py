@@ -6,11 +6,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.util.text import counted, natural_order, printable
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, frame_cell, number_cell, row, time_cell
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames

@@ -6,11 +6,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from math import inf
 
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.cluster import NodeState, Step
 from scapy_chitchat.cluster.inference.propagation import OldStep
 from scapy_chitchat.util.text import natural_order, printable, without_middle
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch.rows.base import Cell, Table, TableColumn, TableRow, number_cell, row, time_cell
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames

@@ -6,11 +6,11 @@ from __future__ import annotations
 from rich.text import Text
 
 from scapy_chitchat.analysis.formatting.nodes import key_count
-from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.cluster import NodeState
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.util.text import counted, printable, without_middle
+from scapy_chitchat.util.times import generation_text
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.screens.base import TableScreen

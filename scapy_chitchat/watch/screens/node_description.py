@@ -8,8 +8,8 @@ from rich.text import Text
 from scapy_chitchat.analysis.conditions import MemberHistory
 from scapy_chitchat.analysis.formatting.events import when
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import NodeState
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.style.names import NodeNames

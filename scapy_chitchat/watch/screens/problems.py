@@ -10,9 +10,9 @@ from rich.text import Text
 from textual.app import ComposeResult
 
 from scapy_chitchat.analysis.formatting.events import when
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util.text import one_line
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.snapshot import ClusterView
 from scapy_chitchat.watch.backend.verdict import Level

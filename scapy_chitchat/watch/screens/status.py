@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from rich.text import Text
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.util.text import counted, one_line, printable, without_middle
+from scapy_chitchat.util.times import Clock
 from scapy_chitchat.watch.backend.snapshot import Snapshot
 from scapy_chitchat.watch.style import colors
 from scapy_chitchat.watch.widgets.lines import left_and_right

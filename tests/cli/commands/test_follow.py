@@ -8,10 +8,11 @@ import re
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cli.commands.follow import print_step
 from scapy_chitchat.cluster.inference.propagation import Rung, Step
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import json_output_of, run

@@ -10,8 +10,9 @@ import shlex
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.formatting import times
-from scapy_chitchat.analysis.formatting.times import SECOND
+from scapy_chitchat.capture import time_range
+from scapy_chitchat.util import times
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import output_of, run
@@ -92,6 +93,7 @@ def test_report_until_during_a_pause_shows_that_pause_in_full_but_not_the_next()
 def set_clock(monkeypatch, capture, *, seconds_after_start):
     now = next(read_messages(capture)).nanoseconds + seconds_after_start * SECOND
     monkeypatch.setattr(times, "time_ns", lambda: now)
+    monkeypatch.setattr(time_range, "time_ns", lambda: now)
 
 
 def test_read_with_a_negative_since_keeps_only_recent_messages(monkeypatch):

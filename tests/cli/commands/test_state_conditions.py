@@ -6,9 +6,9 @@ from collections import Counter
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.application import run
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables
+from scapy_chitchat.util.times import Clock
 from tests.support import commands
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.fake_terminal import NO_TERMINAL, printed_by

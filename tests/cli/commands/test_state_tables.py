@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from scapy_chitchat.analysis.formatting.nodes import ViewsInWords
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowed
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from tests.support.captures import CRASH_AND_SPLIT_PCAP
 from tests.support.commands import run
 from tests.support.fake_terminal import printed_by_command

@@ -5,11 +5,12 @@ import re
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.problems import capture_words, count_by_severity, print_worst, problem_lines
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 
 
 def lines_of_problem(*, from_start=False, until=None, max_lines=20):

@@ -13,7 +13,6 @@ from rich.cells import cell_len
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.analysis.conditions import members_by_cluster
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.commands.probe import _print_tables
 from scapy_chitchat.cli.commands.replay import AnswerOptions
@@ -26,6 +25,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.members import KeyValue, Membership
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.node.probe_answers import ToldMember
+from scapy_chitchat.util.times import Clock
 from tests.support import PCAPS
 from tests.support.fake_terminal import NO_TERMINAL, printed_by, printed_by_command
 from tests.support.packets import SYN

@@ -10,10 +10,10 @@ from typing import NamedTuple
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.metrics.tally import Tally
 from scapy_chitchat.report.traffic import TYPES, Traffic
+from scapy_chitchat.util.times import Clock
 from tests.support.capture_files import pcap_header, pcap_record_at
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run

@@ -9,13 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from scapy_chitchat.cluster.base.clock import ClusterClock
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.inference.loss_accounting import LossAccounting
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.traffic.decoding import Roster
 from scapy_chitchat.cluster.traffic.inbox import Delivered, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support.scripted_messages import A, B, C, Entry, Section, digest_columns, engine_after_handshake, kv
 

@@ -7,8 +7,8 @@ Times are in seconds, and it is now 100. test_partitions.py checks the events on
 import msgspec
 import pytest
 
-from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.inference.split import Announcement
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 from tests.support.described_cluster import NOW, DescribedCluster, Run, exited
 
 A_B_C_RECONNECTED = {"a": Run("b c", "d"), "b": Run("a c", "d"), "c": Run("a b", "d")}

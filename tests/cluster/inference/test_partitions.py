@@ -6,7 +6,7 @@ Times are in seconds from the start of the capture.
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP
 from tests.support.engine_runs import cached_engine_run
 

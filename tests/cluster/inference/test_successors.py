@@ -7,7 +7,7 @@ and it is now 100 s.
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support.described_cluster import NOW, DescribedCluster, Run, exited, nanoseconds
 
 USUAL = {"a": Run("b"), "b": Run("a"), "c": exited(60), "c2": Run(since=70)}

@@ -4,9 +4,9 @@
 import pytest
 
 from scapy_chitchat.cluster.base.settings import Settings
-from scapy_chitchat.cluster.base.units import MICROSECOND, MILLISECOND, SECOND
 from scapy_chitchat.cluster.inference.timing import Samples, Timing, roundest
 from scapy_chitchat.cluster.nodes.rounds import Rounds
+from scapy_chitchat.util.units import MICROSECOND, MILLISECOND, SECOND
 from tests.support.scripted_messages import A, B, Entry, engine_after_handshake
 
 

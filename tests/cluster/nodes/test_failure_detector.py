@@ -9,10 +9,10 @@ from array import array
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.failure_detector import FailureDetector
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings
 from scapy_chitchat.cluster.traffic.digests import Digest, Replicas
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import A, B, Entry, ScriptedNode, engine_after_handshake
 
 

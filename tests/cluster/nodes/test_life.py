@@ -3,8 +3,8 @@
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.life import Absence, Life
+from scapy_chitchat.util.units import SECOND
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@ Rounds take a second in these tests, so a node has paused after 5 s of silence, 
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import (
     Votes,
     counts_in_state,
@@ -15,6 +14,7 @@ from scapy_chitchat.cluster.nodes.liveness_rules import (
     is_dead_in_metrics,
     is_dead_in_state,
 )
+from scapy_chitchat.util.units import SECOND
 
 ALL_SAY_DEAD = Votes(alive=0, dead=2)
 HALF_SAY_DEAD = Votes(alive=1, dead=1)

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import Entry, delivered_message, digest_columns, read_section
 
 OBSERVER, SUBJECT, SENDER = range(3)

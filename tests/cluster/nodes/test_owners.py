@@ -8,10 +8,10 @@ restart A as generation 0.
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import A, B, C, Entry, ScriptedEngine, ScriptedNode, engine_after_handshake
 
 RESTARTED_A = ScriptedNode(1, generation=0)

@@ -11,8 +11,8 @@ from copy import deepcopy
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.base.units import MICROSECOND, SECOND
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
+from scapy_chitchat.util.units import MICROSECOND, SECOND
 
 DEFAULTS = DetectorSettings.of(Settings())
 PRIOR_INTERVALS, PRIOR_SECONDS = 5, 25

@@ -5,8 +5,8 @@ In ``engine_after_handshake``, B has been sent version 1 of A, which is the key 
 has read that Ack. Ranges exclude their start, so ``(1, 9)`` means versions 2 to 9.
 """
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.replica_model import Misprediction, ReplicaModel
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import (
     A,
     B,

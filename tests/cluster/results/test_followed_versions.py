@@ -8,7 +8,7 @@ the reason why it hasn't.
 import json
 
 from scapy_chitchat.cluster import Cluster, Settings
-from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.util.units import SECOND
 from tests.support import PCAPS
 from tests.support.captures import DIAGNOSIS_CAPTURES
 from tests.support.commands import run

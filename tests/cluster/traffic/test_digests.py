@@ -6,8 +6,8 @@ Generations are identified by small integers. A generation's *place* is its inde
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.digests import Replicas
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import Entry, digest_columns
 
 AHEAD, BEHIND, OBSERVER, NEW = 1, 2, 3, 4

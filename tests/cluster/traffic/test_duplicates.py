@@ -7,9 +7,9 @@ of the SynAcks are repeated. The estimate ``doubled`` is the number of copies th
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.duplicates import CopyFilter
 from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.util.units import SECOND
 from tests.support.scripted_messages import A, B, Entry, engine_after_handshake
 
 HANDSHAKE_MESSAGES = 3

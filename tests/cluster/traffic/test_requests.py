@@ -6,9 +6,9 @@ Messages have no IDs, so a SynAck is matched with a Syn by the heartbeat that it
 
 import pytest
 
-from scapy_chitchat.cluster.base.units import MILLISECOND
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.util.units import MILLISECOND
 from tests.support.scripted_messages import A, B, delivered_message
 
 

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from scapy_chitchat import encode
-from scapy_chitchat.cli.commands.fuzz.options import RetryOptions
+from scapy_chitchat.cli.commands.fuzz.node_options import RetryOptions
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.fuzz import Target
 from scapy_chitchat.fuzz.failures import catalogue

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat fuzz``: one module per command. Read run.py first. options.py has the shared options."""
+"""``scapy-chitchat fuzz``: one module per command. Read run.py first.
+
+options.py has the options that choose the cases, and node_options.py those for testing a node.
+"""
 
 from __future__ import annotations
 

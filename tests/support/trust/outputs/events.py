@@ -10,8 +10,9 @@ from unittest.mock import patch
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.event_log import Log
 from scapy_chitchat.analysis.formatting.events import STYLES
-from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.cluster import Settings
+from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.model import WatchModel
 from scapy_chitchat.watch.backend.recent_events import is_routine

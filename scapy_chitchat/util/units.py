@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Units of time. The engine counts in nanoseconds."""
+"""Units of time, in nanoseconds."""
 
 from __future__ import annotations
 
@@ -9,3 +9,6 @@ MILLISECOND = 10**6
 """The nanoseconds in a millisecond."""
 SECOND = 10**9
 """The nanoseconds in a second."""
+MINUTE = 60 * SECOND
+HOUR = 60 * MINUTE
+DAY = 24 * HOUR

@@ -13,9 +13,7 @@ from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_times
 from scapy_chitchat.fuzz.strategies.registry import Case
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.util.text import harmless_json
-
-MILLISECOND_NS = 10**6
-SECOND_NS = 10**9
+from scapy_chitchat.util.units import MILLISECOND, SECOND
 
 
 def write_cases(cases: Iterable[Case], out: CaptureWriter, ends: Endpoints = ENDS) -> None:
@@ -25,8 +23,8 @@ def write_cases(cases: Iterable[Case], out: CaptureWriter, ends: Endpoints = END
         packets = list(with_times(case.messages, 0))
         for number, (offset, message) in enumerate(packets, 1):
             comment = case.name if len(packets) == 1 else f"{case.name} message={number}/{len(packets)}"
-            milliseconds = out.packets + offset // MILLISECOND_NS
-            moment = EPOCH + round(earlier_pauses * SECOND_NS) + milliseconds * MILLISECOND_NS
+            milliseconds = out.packets + offset // MILLISECOND
+            moment = EPOCH + round(earlier_pauses * SECOND) + milliseconds * MILLISECOND
             out.datagram(ends, message, moment, comment)
         earlier_pauses += pause_seconds(case.messages)
 
@@ -41,5 +39,5 @@ def as_json_line(case: Case) -> bytes:
         "messages": [message.hex() for _, message in packets],
     }
     if pause_seconds(case.messages):
-        line["seconds"] = [offset // MILLISECOND_NS / 1000 for offset, _ in packets]
+        line["seconds"] = [offset // MILLISECOND / 1000 for offset, _ in packets]
     return harmless_json(msgspec.json.encode(line)) + b"\n"

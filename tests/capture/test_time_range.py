@@ -10,9 +10,11 @@ import time
 
 import pytest
 
-from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, date_text, generation_text, parse_moment
+from scapy_chitchat.capture.time_range import TimeRange, since_epoch
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.util.times import date_text, generation_text, parse_moment
+from scapy_chitchat.util.units import SECOND
 from tests.support.capture_files import RAW_IPV4, pcap_header, pcap_record, udp_packet
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
@@ -70,7 +72,7 @@ def test_parse_moment_keeps_the_fraction_of_a_second():
 )
 def test_time_of_day_resolves_to_the_day_nearest_the_capture_start(time_of_day, expected):
     capture_start = parse_moment("2026-11-25T23:59:50Z").nanoseconds
-    assert parse_moment(time_of_day).since_epoch(capture_start) == parse_moment(expected).nanoseconds
+    assert since_epoch(parse_moment(time_of_day), capture_start) == parse_moment(expected).nanoseconds
 
 
 def test_parse_moment_counts_a_negative_time_back_from_the_system_clock():

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where an analysis gets its messages from."""
+"""Where a command or an analysis gets its messages from."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import TypeVar
 
-from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters
 from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture.time_range import TimeRange
+from scapy_chitchat.util.units import SECOND
 
 _Result = TypeVar("_Result")
 

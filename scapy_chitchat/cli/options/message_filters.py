@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.address_filter import End
 from scapy_chitchat.capture.address_owners import AddressOwners, Names, Owner
 from scapy_chitchat.capture.owner_clues import clues_in
+from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
