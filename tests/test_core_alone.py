@@ -44,7 +44,7 @@ def test_command_works(words, expected, tmp_path):
 def test_probe_and_replay_talk_to_a_node():
     with mock_node("demo") as (address, _):
         assert "answered" in output_of_command("replay", "--to", address, "--asap", GUIDE)
-        assert "alice" in output_of_command("probe", address, "--cluster-id", "demo")
+        assert "mock" in output_of_command("probe", address, "--cluster-id", "demo", "--json")
 
 
 def test_sniff_works(private_network):

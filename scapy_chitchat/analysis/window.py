@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides what to do with each message, based on its time and the period that the user asked for.
 
-                        before the period    in it      after it
-without keep_reading    counted              counted    skipped
-with keep_reading       context              counted    context while it returns True, then skipped
+                 before the period    in it      after it
+ReadingWindow    counted              counted    skipped
+ContextWindow    context              counted    context while keep_reading returns True, then skipped
 """
 
 from __future__ import annotations
@@ -18,11 +18,10 @@ Use = Literal["counted", "context", "skipped"]
 
 
 class ReadingWindow:
-    """Applies the table above to one period. ``keep_reading`` is called with the time of each message after it."""
+    """Counts everything up to the end of a period."""
 
-    def __init__(self, period: TimeRange, keep_reading: Callable[[int], bool] | None = None) -> None:
+    def __init__(self, period: TimeRange) -> None:
         self.period = period
-        self._keep_reading = keep_reading
         self._is_unlimited = not period
         self.has_later_messages = False
         """True once a message has arrived after the period. From then on all count as later, whatever their time."""
@@ -37,13 +36,36 @@ class ReadingWindow:
         if time > self.period.end:
             self.has_later_messages = True
         if not self.has_later_messages:
-            return "counted" if is_inside or self._keep_reading is None else "context"
-        if self.is_closed or self._keep_reading is None or not self._keep_reading(time):
-            self.is_closed = True
-            return "skipped"
-        return "context"
+            return "counted" if is_inside else self._use_before_period()
+        self.is_closed = self.is_closed or not self._needs_later_message(time)
+        return "skipped" if self.is_closed else "context"
+
+    def _use_before_period(self) -> Use:
+        return "counted"
+
+    def _needs_later_message(self, time: int) -> bool:
+        return False
 
     @property
     def counts_final_events(self) -> bool:
         """True if the events that the engine finds at its end belong to the result."""
-        return self._keep_reading is None or not self.has_later_messages
+        return True
+
+
+class ContextWindow(ReadingWindow):
+    """Only counts the period itself. ``keep_reading`` is called with the time of each message after it."""
+
+    def __init__(self, period: TimeRange, keep_reading: Callable[[int], bool]) -> None:
+        super().__init__(period)
+        self._keep_reading = keep_reading
+
+    def _use_before_period(self) -> Use:
+        return "context"
+
+    def _needs_later_message(self, time: int) -> bool:
+        return self._keep_reading(time)
+
+    @property
+    def counts_final_events(self) -> bool:
+        """True if the events that the engine finds at its end belong to the result."""
+        return not self.has_later_messages

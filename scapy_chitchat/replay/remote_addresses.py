@@ -79,7 +79,7 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     """Return False if we know that a message that we can't decode is dropped, or has no remote address or host."""
     if has_remote_address_before(error, reader_address):
         return True
-    decoded: dict[str, Any] = error._read | error._left_out
+    decoded: dict[str, Any] = error.read_values | error.left_out_values
     if _has_evident_host(decoded.get("delta", ())):
         return True
     streams = unchecked_streams(data, error)
@@ -87,7 +87,7 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
         return False
     if (decoded.get("type"), decoded.get("version")) in WITH_OWN_ADDRESS:
         return True  # the identity may come after the point where we gave up
-    has_read_digest = "digest" in error._read and error.stream != "digest"
+    has_read_digest = "digest" in error.read_values and error.stream != "digest"
     if "digest" in streams and not has_read_digest:
         return True  # even if it is corrupt: a digest introduces members, and an older libzstd might read it
     if "delta" not in streams:
@@ -109,7 +109,7 @@ def has_remote_address_before(error: DecodeError, reader_address: str = "") -> b
     That matters even if the message is invalid, because chitchat 0.9 accepts some that later releases drop.
     ``reader_address``: the address of the receiving node, which doesn't count.
     """
-    decoded: dict[str, Any] = error._read | error._left_out
+    decoded: dict[str, Any] = error.read_values | error.left_out_values
     items = (*decoded.get("digest", ()), *decoded.get("delta", ()))
     addresses = [item.gossip_advertise_addr for item in items if hasattr(item, "gossip_advertise_addr")]
     if "gossip_advertise_addr" in decoded:

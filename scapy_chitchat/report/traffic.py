@@ -78,7 +78,7 @@ class Traffic:
         # Decode a copy. The engine holds on to the original for a while, and decoded records take a lot of memory.
         message = CapturedMessage(message.datagram, message.limit)
         record = message.message
-        kind = message._kind if record is None else record.type
+        kind = message.counted_type if record is None else record.type
         size = message.wire_length
         self.bytes += size
         self.types.at(time)[TYPES.index(kind)] += 1

@@ -241,7 +241,7 @@ class RotatedFiles:
 
     def _name_of(self, message: CapturedMessage) -> str:
         index = message.datagram.capture
-        names = self._names or message._file_names
+        names = self._names or message.file_names
         return names[index] if index < len(names) else ""
 
 

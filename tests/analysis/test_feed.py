@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.feed import EngineFeed
-from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.analysis.window import ContextWindow, ReadingWindow
 from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.util.units import SECOND
@@ -31,7 +31,7 @@ def test_reading_window_skips_everything_after_the_first_message_past_until():
 
 def test_window_with_context_reads_past_until_while_keep_reading_is_true():
     period = TimeRange(since="+10", until="+20")
-    window = ReadingWindow(period, keep_reading=lambda time: time < FIRST_MESSAGE + 30 * SECOND)
+    window = ContextWindow(period, keep_reading=lambda time: time < FIRST_MESSAGE + 30 * SECOND)
     assert use_at(window, second=0) == "context"
     assert use_at(window, second=15) == "counted"
     assert use_at(window, second=25) == "context"

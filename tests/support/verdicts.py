@@ -42,5 +42,5 @@ def codes_that_a_node_may_report(error: DecodeError) -> set[str]:
     A node checks the order of operations as it reads them, whereas we wait for the end of the message. That only makes
     a difference in a version with fields after the delta, and the message is dropped either way.
     """
-    misplaced = out_of_sequence(error._read.get("delta", ())) if error.stream is None else None
+    misplaced = out_of_sequence(error.read_values.get("delta", ())) if error.stream is None else None
     return {error.code, misplaced[1]} if misplaced else {error.code}

@@ -63,5 +63,5 @@ class RemarkedFrame(Frame):
     """A frame that has remarks or process descriptions. These are ignored when frames are compared."""
 
     remarks: Remarks
-    processes = Processes()
-    """Empty, unless the frame comes from a pcapng file. All other frames share this default, so never add to it."""
+    processes: Processes | None = None
+    """None, unless the frame comes from a pcapng file."""

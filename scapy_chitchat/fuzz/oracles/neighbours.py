@@ -33,10 +33,16 @@ SPREADS = {
 class Neighbours:
     """Finds damage that spreads from the target to its neighbours, which get no cases themselves."""
 
-    def begin(self, target: Target) -> None:
-        """Remember what the neighbours hold now."""
+    def __init__(self) -> None:
         self._messages: list[bytes] = []
         self._planted: Planted = set()
+        self._next_check = 0.0
+        self._before: dict[str, View] = {}
+
+    def begin(self, target: Target) -> None:
+        """Remember what the neighbours hold now."""
+        self._messages.clear()
+        self._planted.clear()
         self._next_check = 0.0
         self._before = {neighbour.launcher.name: neighbour.prober.ask_all() for neighbour in target.neighbours}
 

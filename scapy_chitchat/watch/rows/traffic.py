@@ -49,7 +49,7 @@ def peers(recent: Iterable[CapturedMessage], address: str, clock: Clock, names: 
     rows = []
     for peer in sorted(by_peer, key=lambda peer: natural_order(names.at(peer))):
         exchanged = by_peer[peer]
-        counts = Counter(message._kind for message in exchanged)
+        counts = Counter(message.counted_type for message in exchanged)
         counts.update(messages=len(exchanged), bytes=sum(message.wire_length for message in exchanged))
         numbers = (number_cell(counts[heading]) for heading in _COUNTS)
         last = time_cell(exchanged[-1].datagram.nanoseconds, clock)
@@ -64,7 +64,7 @@ def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Cl
     for message in recent:
         if {message.source, message.destination} != {left, right}:
             continue
-        kind = message._kind
+        kind = message.counted_type
         line = f" {kind} ".center(_ARROW_LENGTH - 2, "─")
         arrow = f"{line}─▶" if message.source == left else f"◀─{line}"
         time = time_cell(message.datagram.nanoseconds, clock)
