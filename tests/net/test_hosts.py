@@ -20,6 +20,9 @@ HOSTS = [
     ("note", "to%2F10.9.9.9", "to%2F127.66.9.9"),
     ("note", "grpc:fd00::9", "grpc:::1"),
     ("note", "2001:db8::", "::1"),
+    ("note", "shard:0:1:10.1.2.3:7281", "shard:0:1:127.66.2.3:7281"),
+    ("note", "worker-0::10.1.2.3:7281", "worker-0::127.66.2.3:7281"),
+    ("endpoint", "https://s3.prod.example/dumps/seed.tar.gz", "https://localhost/dumps/seed.tar.gz"),
     ("note", "fe80::1%br-lan", "::1"),
     ("note", "https://api.example?to=ops@mail", "https://localhost?to=ops@localhost"),
     ("note", "https://api.example;to=ops@mail", "https://localhost;to=ops@localhost"),
@@ -81,6 +84,9 @@ HOSTS = [
 
 NOT_HOSTS = [
     ("java", "jdk1.8.0.202"),
+    ("api_addr", "/var/run/app.v1.sock"),
+    ("observer", "com.acme.Watcher"),
+    ("status", "server:up,index:logs.app.prod"),
     ("use_private_address", "false"),
     ("metrics_endpoint", "disabled"),
     ("db_driver", "org.postgresql.Driver"),
