@@ -100,7 +100,7 @@ class TimeRange:
 
         That is the case if:
 
-        - a date in local time selects all messages, or none;
+        - a date is in a local time that differs from UTC;
         - a time of day, or a time counted back from now, selects none;
         - a time of day occurs again on a later day of the capture.
         """
@@ -114,7 +114,7 @@ class TimeRange:
             if moment is None:
                 continue
             meaning = f"{typed} means {date_text(int(time))}"
-            if moment.local_zone and (selects_none or selects_all):
+            if moment.local_zone:
                 meanings.append(f"{meaning}, because it is local time ({moment.local_zone})")
                 advice = "; add Z for UTC"
             elif moment.counts_back and selects_none:

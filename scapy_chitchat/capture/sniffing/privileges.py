@@ -56,14 +56,22 @@ def account_for(user: str) -> Account | None:
         if user and (not hasattr(os, "geteuid") or _account(user).uid != os.geteuid()):
             raise CaptureError("--user only works when you run as root")
         return None
-    sudo_uid = os.environ.get("SUDO_UID", "")
-    default_user = sudo_uid if sudo_uid.isdecimal() else "nobody"
-    account = _account(user or default_user)
+    account = _account(user or _sudo_uid() or "nobody")
     if not any(account.uid in id_range for id_range in _user_ids()):
         if user:
             raise CaptureError(f"this user namespace has no user {user}: leave out --user")
         return None  # as after unshare -r: outside, this root is an ordinary user
     return account
+
+
+def sudo_account() -> Account | None:
+    """Return the account of the user who called sudo, or None if we aren't running under sudo."""
+    return account_for("") if _sudo_uid() else None
+
+
+def _sudo_uid() -> str:
+    uid = os.environ.get("SUDO_UID", "")
+    return uid if uid.isdecimal() else ""
 
 
 def _account(user: str) -> Account:

@@ -321,6 +321,8 @@ class Tracker:
             if subject != sender and sender_version > life.versions.claimed:
                 life.versions.other_claimed(sender_version, self.clock.frame, now)
             self.key_values.section_sent(subject, life, section, sender_version, now)
+            if sender is not None and sender != subject:  # an Ack has no digest, but its sender has what it sends
+                self.propagation.replica_advanced(subject, sender, section.max_version, now)
             self.anomalies.check_section(subject, section, sender_version, is_first=len(sender_versions) == 1)
         return tuple(sender_versions)
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that gossip is found on any port, by ``sniff`` and by Scapy, without taking in other programs' traffic."""
 
+import subprocess
 from contextlib import closing
 from itertools import takewhile
 
@@ -16,6 +17,7 @@ from scapy.utils import rdpcap
 from scapy_chitchat import Chitchat, ChitchatSynAck, read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.sniffing.packet_socket import PacketSocket
+from tests.support.commands import COMMAND
 from tests.support.lab import ETHER_TO_HOST, IPV4_TO_HOST, IPV6_TO_HOST
 from tests.support.packets import LARGE_SYN, SYN, syn_layers
 from tests.support.peers import running_nodes
@@ -126,3 +128,30 @@ def test_real_nodes_on_an_unusual_port_need_no_options(tmp_path, monkeypatch):
     saved = [message.data for message in read_messages(path)]
     assert len(result.stdout.splitlines()) == len(saved) > 0
     assert [bytes(packet[Chitchat]) for packet in rdpcap(str(path))] == saved
+
+
+def sniff_to_standard_output(output, receiver_port, sender_port):
+    """Run ``sniff -w -`` while a Syn goes from one port to another. Return its standard error."""
+    command = [*COMMAND, "sniff", "-i", "lo", "--user", "root", "-c", "1", "--seconds", str(TIMEOUT), "-w", "-"]
+    with (
+        UdpReceiver(port=receiver_port) as receiver,
+        UdpReceiver(port=sender_port) as sender,
+        subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE) as process,
+    ):
+        listening = process.stderr.readline()
+        sender.socket.sendto(SYN, receiver.address)
+        return (listening + process.communicate()[1]).decode()
+
+
+@pytest.mark.long
+def test_standard_output_that_is_redirected_to_a_file_gets_any_port(private_network, tmp_path):
+    with open(tmp_path / "saved.pcapng", "wb") as output:
+        assert "all UDP ports" in sniff_to_standard_output(output, 10001, 10002)
+    assert [message.data for message in read_messages(tmp_path / "saved.pcapng")] == [SYN]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("port", "times"), [(10001, 1), (7280, 0)])
+def test_sniff_into_a_pipe_says_once_if_it_has_seen_a_node_on_another_port(private_network, port, times):
+    printed = sniff_to_standard_output(subprocess.PIPE, port, 10000)
+    assert printed.count(f"gossip on port {port}") == printed.count("--any-port") == times

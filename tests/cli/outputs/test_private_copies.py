@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that ``read -w`` and ``replay -w`` don't make a public copy of a private capture."""
+
+import os
+import shutil
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.support.captures import THREE_NODES_PCAP
+from tests.support.commands import output_of
+from tests.support.systems import needs_root, needs_unix
+
+pytestmark = [needs_unix("file modes"), pytest.mark.parametrize("command", ["read", "replay"])]
+
+OTHER_ID = 12345
+
+
+@pytest.fixture
+def folder(monkeypatch):
+    """A folder that other users can reach, unlike pytest's own."""
+    monkeypatch.delenv("SUDO_UID", raising=False)
+    umask = os.umask(0o022)
+    with TemporaryDirectory() as name:
+        yield Path(name)
+    os.umask(umask)
+
+
+def status_of_copy(command, folder, mode, group=None):
+    capture = Path(shutil.copy(THREE_NODES_PCAP, folder))
+    os.chown(capture, -1, os.getegid() if group is None else group)
+    capture.chmod(mode)
+    output_of(command, "-w", folder / "copy.pcapng", THREE_NODES_PCAP, capture)
+    return (folder / "copy.pcapng").stat()
+
+
+@pytest.mark.parametrize("mode", [0o600, 0o640])
+def test_copy_is_as_private_as_the_most_private_input(command, folder, mode):
+    assert status_of_copy(command, folder, mode).st_mode & 0o777 == mode
+
+
+def test_group_of_a_setgid_folder_can_read_the_copy(command, folder):
+    os.chown(folder, -1, os.getegid())
+    folder.chmod(0o2770)
+    assert status_of_copy(command, folder, 0o600).st_mode & 0o777 == 0o640
+
+
+@needs_root
+def test_our_group_cannot_read_the_copy_of_another_groups_capture(command, folder):
+    assert status_of_copy(command, folder, 0o640, group=OTHER_ID).st_mode & 0o777 == 0o600
+
+
+@needs_root
+@pytest.mark.parametrize(("folder_mode", "owner"), [(0o777, OTHER_ID), (0o755, 0)])
+def test_copy_belongs_to_whoever_ran_sudo_if_they_can_write_there(command, folder, monkeypatch, folder_mode, owner):
+    monkeypatch.setenv("SUDO_UID", str(OTHER_ID))
+    folder.chmod(folder_mode)
+    status = status_of_copy(command, folder, 0o600)
+    assert (status.st_uid, status.st_mode & 0o777) == (owner, 0o600)
