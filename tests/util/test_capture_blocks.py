@@ -14,7 +14,7 @@ SECTION, INTERFACE, STATISTICS, PACKET, SECRETS = 0x0A0D0D0A, 1, 5, 6, 10
 
 def blocks(order, *kinds):
     """Return a section header, followed by a block of each kind. Every block has 28 bytes."""
-    return b"".join(struct.pack(f"{order}III12xI", kind, 28, 0x1A2B3C4D, 28) for kind in (SECTION, *kinds))
+    return b"".join(struct.pack(f"{order}IIIH10xI", kind, 28, 0x1A2B3C4D, 1, 28) for kind in (SECTION, *kinds))
 
 
 def test_only_whole_blocks_are_found_wherever_the_file_is_cut():
