@@ -39,8 +39,8 @@ LENGTHS_UNSET = "edited-resized-frame"
 FUZZED = ["fuzzed-items", "fuzzed-lists"]
 
 
-def unpickle(name):
-    data = (FOLDER / f"{name}.pickle").read_bytes()
+def unpickle(name, folder=FOLDER):
+    data = (folder / f"{name}.pickle").read_bytes()
     if b"_rebuild_pkt" in data and not hasattr(Ether, "_rebuild_pkt"):
         pytest.skip("Scapy 2.8 pickled this frame in a way that Scapy 2.7 can't load")
     return pickle.loads(data)

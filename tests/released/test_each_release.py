@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks that each kind of file that a release wrote opens whole. The samples are in a folder for each release."""
+
+import json
+import runpy
+
+import pytest
+
+from scapy_chitchat import Member, Membership, read_messages
+from scapy_chitchat.export.exporting import export
+from scapy_chitchat.fuzz import Known, Pause, read_finding
+from scapy_chitchat.fuzz.coverage.corpus import Corpus
+from scapy_chitchat.fuzz.findings.finding import write_finding
+from tests.released.pickled_packets import describe
+from tests.released.test_pickles import unpickle, without_new_fields
+from tests.support.exports import read_tables
+from tests.support.released import RELEASED_FOLDER
+
+RELEASES = "1.8.1", "2.0.0"
+FINDINGS = "02-job-runner.rs-104", "allowed-01-Any-sender-can-add-forged-members"
+PICKLES = RELEASED_FOLDER / "2.0.0" / "pickles"
+"""Those of 1.8.1 need a migration, which test_pickles.py tests."""
+
+
+@pytest.fixture(params=RELEASES)
+def samples(request):
+    return RELEASED_FOLDER / request.param
+
+
+@pytest.fixture(params=FINDINGS, ids=["with pauses", "without pauses"])
+def folder(request, samples):
+    return samples / "findings" / request.param
+
+
+def test_cluster_file_loads(samples):
+    keys = {"role": "leader", "zone": "Zürich"}
+    generation_id, heartbeat = {"1.8.1": (1799142805028252508, 6), "2.0.0": (1799218124109938848, 4)}[samples.name]
+    alice = Member("alice", "127.0.0.1:7280", generation_id=generation_id, heartbeat=heartbeat, key_values=keys)
+    assert Membership.from_json((samples / "cluster.json").read_bytes()) == Membership("demo", [alice])
+
+
+def test_finding_keeps_all_its_fields_when_it_is_saved_again(folder, tmp_path):
+    write_finding(read_finding(folder), tmp_path)
+    assert json.loads((tmp_path / "finding.json").read_bytes()) == json.loads((folder / "finding.json").read_bytes())
+
+
+def test_case_script_builds_the_messages_of_its_finding(folder):
+    script = runpy.run_path(str(folder / "case.py"))
+    stored = [message for message in read_finding(folder).messages if not isinstance(message, Pause)]
+    assert stored
+    # The script goes on with the heartbeats that the fuzzer sent while it waited for the failure.
+    items = script["MESSAGES"] if folder.parts[-3] == "1.8.1" else script["CASE"]
+    assert [bytes(item) for item in items if not isinstance(item, int | float)][: len(stored)] == stored
+
+
+def test_known_file_accepts_the_finding_that_it_lists_and_no_other(samples):
+    known = Known.of((samples / "known.txt").read_text("utf-8"))
+    assert [known.has(read_finding(samples / "findings" / name).group) for name in FINDINGS] == [True, False]
+
+
+def test_corpus_loads(samples):
+    sizes = {"1.8.1": [[156], [241]], "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]]}
+    assert [list(map(len, messages)) for messages in Corpus(samples / "corpus").cases] == sizes[samples.name]
+
+
+def test_tables_have_the_same_rows_as_a_new_export(samples, tmp_path):
+    export(read_messages(RELEASED_FOLDER / "ring" / "ring-0.pcapng"), str(tmp_path))
+    assert read_tables(samples / "tables") == read_tables(tmp_path)
+
+
+@pytest.mark.parametrize(
+    "row", [*map(json.loads, (PICKLES / "expected.jsonl").read_text("utf-8").splitlines())], ids=lambda row: row["name"]
+)
+def test_pickled_packet_has_the_same_bytes_values_and_findings(row):
+    description = describe(unpickle(row["name"], PICKLES))
+    assert description | {"fields": without_new_fields(description["fields"])} == row["packet"]
