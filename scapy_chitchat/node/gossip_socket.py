@@ -91,7 +91,7 @@ class GossipSocket(SuperSocket):
         """Send the UDP payload of the packet ``x`` to its destination address and port, and set its ``sent_time``.
 
         The Ethernet padding of a captured packet isn't sent. As long as the UDP length is set, any ``Padding`` layer is
-        treated that way, unless that length includes it.
+        treated that way, unless that length includes it. So to send trailing bytes, add a ``Raw`` layer.
         """
         ip, udp = ip_packet_in(x), x[UDP]
         data = udp.payload.do_build()  # unlike bytes(), this refuses to lose the rest of a partly read message
