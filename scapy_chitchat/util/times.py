@@ -22,7 +22,7 @@ _SECONDS = re.compile(r"([0-9]{1,12})(?:\.([0-9]*))?")
 _DURATION = re.compile(r"([0-9]{1,12}(?:\.[0-9]*)?)(ms|s|m|h)")
 _TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9])(?:\.([0-9]*))?)?")
 _DECIMALS = re.compile(r"[.,]([0-9]+)")
-_DATE_AND_OFFSET = re.compile(r"[0-9]{4}-?([0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])[+-]")
+_DATE_AND_OFFSET = re.compile(r"[0-9]{4}-?([0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])[+-](0[0-9]|1[0-4])(:?[0-9]{2})?")
 _UTC = re.compile(r" ?(Z|UTC)$", re.IGNORECASE)
 
 
@@ -63,8 +63,8 @@ def parse_moment(text: str) -> Moment:
         hours, minutes, seconds, decimals = found.groups("0")
         since_midnight = int(hours) * HOUR + int(minutes) * MINUTE + int(seconds) * SECOND + _fraction(decimals)
         return Moment(since_midnight, "midnight")
-    if _DATE_AND_OFFSET.match(text):  # datetime would take the offset for the time of day
-        raise ValueError(f"{text!r} has an offset but no time: write it as in 2026-11-25T00:00+01:00")
+    if _DATE_AND_OFFSET.fullmatch(text):  # datetime would take the offset for the time of day
+        raise ValueError(f"{text!r} has an offset but no time: put a T before the time, as in 2026-11-25T16:30+01:00")
     try:
         return _parse_date(without_zone, is_utc=without_zone != text)
     except (ValueError, OverflowError, OSError):

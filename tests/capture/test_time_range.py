@@ -193,7 +193,7 @@ def test_state_at_finds_a_time_of_day_late_in_a_long_capture(tmp_path):
     "command",
     ["read --since", "read --until", "read --jobs 2 --since", "timeline --since", "timeline --until", "state --at"],
 )
-def test_time_zone_is_mentioned_only_if_a_local_date_selects_all_or_nothing(command):
+def test_time_zone_is_mentioned_for_every_local_date(command):
     def stderr_for(date):
         return run(*command.split(), date, THREE_NODES_PCAP).stderr
 
@@ -204,7 +204,7 @@ def test_time_zone_is_mentioned_only_if_a_local_date_selects_all_or_nothing(comm
     assert "no messages are selected" in selects_nothing
     assert "all messages are selected" in selects_all
 
-    assert "JST" not in stderr_for("2026-11-24 15:25")
+    assert "JST" in stderr_for("2026-11-24 15:25")
     assert "JST" not in stderr_for("2026-11-24 16:00Z")
 
 

@@ -548,7 +548,9 @@ class ModelTarget(Target):
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
         generations = ChainMap({NODE: own}, self.node.members)
-        self.prober.view = SimpleNamespace(generations=generations, keys=self._own_keys, size=len(ANSWER))
+        self.prober.view = SimpleNamespace(
+            generations=generations, keys=self._own_keys, size=len(ANSWER), answer=ANSWER
+        )
         return ANSWER
 
     def _own_keys(self, _):

@@ -5,6 +5,7 @@ import os
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import Mock
 
 import pytest
 
@@ -58,3 +59,11 @@ def test_copy_belongs_to_whoever_ran_sudo_if_they_can_write_there(command, folde
     folder.chmod(folder_mode)
     status = status_of_copy(command, folder, 0o600)
     assert (status.st_uid, status.st_mode & 0o777) == (owner, 0o600)
+
+
+@needs_root
+def test_copy_stays_roots_if_root_may_not_change_its_user(command, folder, monkeypatch):
+    monkeypatch.setenv("SUDO_UID", str(OTHER_ID))
+    monkeypatch.setattr(os, "setgroups", Mock(side_effect=PermissionError))
+    status = status_of_copy(command, folder, 0o600)
+    assert (status.st_uid, status.st_mode & 0o777) == (0, 0o600)

@@ -56,6 +56,11 @@ def test_offset_without_a_time_is_refused(date):
     assert "has an offset but no time" in result.stderr
 
 
+@pytest.mark.parametrize("date", ["2026-11-25-10:50:30Z", "20261125-1650"])
+def test_time_after_a_hyphen_is_accepted_if_it_cannot_be_an_offset(date):
+    assert run("read", "--since", date, THREE_NODES_PCAP).returncode == 0
+
+
 def test_unknown_version_on_an_unusual_port_is_counted(tmp_path):
     newer = SYN[:2] + b"\x63" + SYN[3:]
     with CaptureWriter(tmp_path / "in.pcapng") as writer:

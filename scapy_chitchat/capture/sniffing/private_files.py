@@ -8,6 +8,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 
+from scapy_chitchat.capture.files.sources import CaptureError
 from scapy_chitchat.util.output_files import OpenFile
 from scapy_chitchat.util.protected_outputs import claimed
 
@@ -44,5 +45,5 @@ def _create_private(path: str, inputs: list[os.stat_result], opened: ExitStack) 
     try:
         with acting_as(sudo_account()):  # a private file of root's would be of no use to whoever ran sudo
             return create()
-    except PermissionError:  # only root can write to the folder
+    except (PermissionError, CaptureError):  # only root can write to the folder, or we may not change our user
         return create()
