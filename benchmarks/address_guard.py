@@ -3,7 +3,7 @@
 
     python -m benchmarks.address_guard [COMMIT]
 
-With a commit, this also compares ``replay -w`` without any options with that commit's. Nothing is sent, because
+With a commit, this also compares each of those options, and none at all, with that commit's. Nothing is sent, because
 ``replay -w --to`` applies the same checks.
 """
 
@@ -87,8 +87,9 @@ def main() -> None:
             write_capture(capture, [make_value(Random(seed)) for seed in range(DISTINCT_VALUES)])
             print(title)
             compare(capture, {name: (ROOT, options) for name, options in OPTIONS.items()})
-            if commit:
-                compare(capture, {f"no options, {commit}": (checkout(commit), []), "no options": (checkout(None), [])})
+            for name in ("no options", "--map-addr", "--to-loopback") if commit else ():
+                options = OPTIONS.get(name, [])
+                compare(capture, {f"{name}, {commit}": (checkout(commit), options), name: (checkout(None), options)})
 
 
 if __name__ == "__main__":
