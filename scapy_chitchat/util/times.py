@@ -22,7 +22,9 @@ _SECONDS = re.compile(r"([0-9]{1,12})(?:\.([0-9]*))?")
 _DURATION = re.compile(r"([0-9]{1,12}(?:\.[0-9]*)?)(ms|s|m|h)")
 _TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9])(?:\.([0-9]*))?)?")
 _DECIMALS = re.compile(r"[.,]([0-9]+)")
-_DATE_AND_OFFSET = re.compile(r"[0-9]{4}-?([0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])[+-](0[0-9]|1[0-4])(:?[0-9]{2})?")
+_DAY = r"[0-9]{4}-?([0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])"
+_DATE_AND_OFFSET = re.compile(rf"{_DAY}(\+.*|-(0[0-9]|1[0-4])(:?[0-9]{{2}})?)")
+"""A hyphen may also come before a time, so what follows that only counts if it could be an offset."""
 _UTC = re.compile(r" ?(Z|UTC)$", re.IGNORECASE)
 
 

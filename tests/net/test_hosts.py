@@ -29,6 +29,7 @@ HOSTS = [
     ("note", "git@code.prod.example:22", "git@localhost:22"),
     ("note", "host=db.prod.example port=5432", "host=localhost port=5432"),
     ("brokers", "a.prod.example,b.prod.example", "localhost,localhost"),
+    ("seeds", "tcp://a.prod.example|b.prod.example", "tcp://localhost|localhost"),
     ("jobserver", "db.prod.example", "localhost"),
     ("peer", "/dns4/db.prod.example/tcp/7281", "/dns4/localhost/tcp/7281"),
     ("peer", "indexer-1/db.prod.example", "indexer-1/localhost"),
@@ -89,6 +90,9 @@ HOSTS = [
 NOT_HOSTS = [
     ("java", "jdk1.8.0.202"),
     ("api_addr", "/var/run/app.v1.sock"),
+    ("server", "./run/app.v1.sock"),
+    ("email_addresses", "first.m.last@example.com"),
+    ("lifecycleObserver", "com.acme.Watcher"),
     ("observer", "com.acme.Watcher"),
     ("use_private_address", "false"),
     ("metrics_endpoint", "disabled"),

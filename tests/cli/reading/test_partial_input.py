@@ -49,7 +49,7 @@ def test_date_in_local_time_is_explained_even_if_it_selects_some_messages():
     assert "because it is local time (CET, UTC+0100)" in result.stderr
 
 
-@pytest.mark.parametrize("date", ["2026-12-26+01:00", "2026-12-26-05", "20261226+0100"])
+@pytest.mark.parametrize("date", ["2026-12-26+01:00", "2026-12-26-05", "20261226+0100", "2026-12-26+01:00:00"])
 def test_offset_without_a_time_is_refused(date):
     result = run("read", "--since", date, THREE_NODES_PCAP)
     assert result.returncode == 2
