@@ -21,7 +21,7 @@ fail() {
 # build would, and that build replaces them if you run it later.
 build() {
     command -v cargo >/dev/null ||
-        fail "real nodes need Rust 1.91 or later (rustup.rs); for a simulated one, see 'Without Rust' in docs/guide.md."
+        fail "real nodes need Rust 1.100 or later (rustup.rs); for a simulated one, see 'Without Rust' in docs/guide.md."
     echo "Building the nodes, only this once." >&2
     cargo build --no-default-features --manifest-path tests/peer/Cargo.toml --target-dir tests/peer/target
     mkdir -p tests/peer/target/release

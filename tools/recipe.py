@@ -18,13 +18,12 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TypeAlias
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "tests" / "recipe"
 APPLIED = RECIPES / "applied.txt"
 
-Files: TypeAlias = dict[str, str]
+type Files = dict[str, str]
 """The text of each file, by its path in the project."""
 
 

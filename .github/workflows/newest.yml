@@ -19,11 +19,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: rust:1-bookworm
+      image: python:3.14-bookworm
       # The tests make network namespaces, and --init reaps the nodes that they kill.
       options: --privileged --init
     steps:
       - uses: actions/checkout@v7
-      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv
+      - uses: dtolnay/rust-toolchain@stable
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.stage }}

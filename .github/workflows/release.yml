@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.12"
+          python-version-file: .python-version
       - run: .ci/run package
       - name: Check that the tag is the package's version
         run: ls "dist/scapy_chitchat-${GITHUB_REF_NAME#v}.tar.gz"

@@ -25,23 +25,25 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { stage: core, image: "python:3.11-bookworm" }
-          - { stage: lint, image: "python:3.11-bookworm" }
-          - { stage: package, image: "python:3.11-bookworm" }
-          - { stage: oldest, image: "python:3.10-bookworm" }
-          - { stage: quick, image: "rust:1-bookworm" }
-          - { stage: long, image: "rust:1-bookworm" }
+          - { stage: core, python: "3.14" }
+          - { stage: lint, python: "3.14" }
+          - { stage: package, python: "3.14" }
+          - { stage: newer, python: "3.15" }
+          - { stage: quick, python: "3.14", needs_rust: true }
+          - { stage: long, python: "3.14", needs_rust: true }
     # Newer Ubuntu releases may confine tshark with AppArmor, which also applies inside privileged containers.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: ${{ matrix.image }}
+      image: python:${{ matrix.python }}-bookworm
       # The tests make network namespaces, and --init reaps the nodes that they kill.
       options: --privileged --init
     steps:
       - uses: actions/checkout@v7
-      - if: startsWith(matrix.image, 'rust')
-        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv npm
+      - if: matrix.needs_rust
+        uses: dtolnay/rust-toolchain@stable
+      - if: matrix.needs_rust
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends npm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.stage }}
 
@@ -51,8 +53,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: macos-latest, python: "3.12" }
-          - { os: windows-latest, python: "3.12" }
+          - { os: macos-latest, python: "3.14" }
+          - { os: windows-latest, python: "3.14" }
           - { os: ubuntu-24.04, python: "3.x" } # the newest Python, and a user who isn't root
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30

@@ -24,7 +24,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from scapy_chitchat.capture.owner_clues import Clues
 from scapy_chitchat.net.addresses import as_in_packets
@@ -32,10 +31,10 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.wire.protocol import MessageType
 
-Owner: TypeAlias = str | frozenset[str] | None
+type Owner = str | frozenset[str] | None
 """The node ID at one end of a message. It is a set if there are several candidates, and None if there are none."""
 
-Names: TypeAlias = tuple[Owner, Owner]
+type Names = tuple[Owner, Owner]
 """A message's sender and receiver."""
 
 MAX_REMEMBERED = 200_000
@@ -142,7 +141,7 @@ class _Address:
             self.candidates = [sender]
 
 
-_Entry: TypeAlias = tuple[int, _Generation]
+type _Entry = tuple[int, _Generation]
 """A position in a digest, and the generation that is listed there."""
 
 

@@ -246,7 +246,7 @@ class DatagramReader:
             udp = self._finder.find(frame, self._previous_frame, kept_frames)
             if udp is not None:
                 return self._read_udp(frame, udp)
-        except (struct.error, IndexError):
+        except struct.error, IndexError:
             counters.short += 1
         except TooDeep:
             counters.too_deep += 1

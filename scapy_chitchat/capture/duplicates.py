@@ -24,7 +24,7 @@ The project has three duplicate filters, because each works with different evide
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from zlib import crc32
 
 from scapy_chitchat.wire.headers import stated_type
@@ -39,7 +39,7 @@ _MAX_SIGHTINGS = 16
 _MAX_DISTANCES = 64
 """How many different distances between a frame and its copy are learned."""
 
-RawEnds: TypeAlias = tuple[bytes, int, bytes, int]
+type RawEnds = tuple[bytes, int, bytes, int]
 """A datagram's source, source port, destination and destination port, with the addresses as bytes."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from scapy_chitchat.util.pod_names import RANDOM_CHARACTERS
 
@@ -41,7 +41,7 @@ _MAX_POD_NAME = 63
 _RANDOM_END = 5
 """Kubernetes truncates a longer name, and then adds this many random characters without a hyphen."""
 
-WordKind: TypeAlias = Literal["kept", "random", "private"]
+type WordKind = Literal["kept", "random", "private"]
 """A "random" word looks like those that Kubernetes generates, so its alias has to look like that too."""
 
 

@@ -6,14 +6,11 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import TypeVar
 
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.util.units import SECOND
-
-_Result = TypeVar("_Result")
 
 
 class MessageSource:
@@ -23,12 +20,14 @@ class MessageSource:
         self.captures = captures
         self._reading = reading
 
-    def map(self, take: Callable[[CapturedMessage], _Result], *, keep_duplicates: bool = False) -> Iterator[_Result]:
+    def map[Result](
+        self, take: Callable[[CapturedMessage], Result], *, keep_duplicates: bool = False
+    ) -> Iterator[Result]:
         """Yield what ``take`` returns for each message. ``keep_duplicates``: even if the settings drop them."""
         reading = replace(self._reading, drop_duplicates=False) if keep_duplicates else self._reading
         return self._map(take, reading)
 
-    def _map(self, take: Callable[[CapturedMessage], _Result], reading: ReadingSettings) -> Iterator[_Result]:
+    def _map[Result](self, take: Callable[[CapturedMessage], Result], reading: ReadingSettings) -> Iterator[Result]:
         return map(take, reading.messages(self.captures.frames(), self.captures.counters))
 
     def skip_far_files(self, period: TimeRange, margin: int) -> int:

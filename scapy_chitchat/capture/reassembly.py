@@ -19,7 +19,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
 from enum import Enum, auto
 from itertools import takewhile
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from zlib import crc32
 
 from msgspec import Struct, structs
@@ -181,7 +181,7 @@ class _CompletedPacket(NamedTuple):
     """The CRC of each fragment, by offset. Unlike hash(), a CRC stays valid if we are pickled to another process."""
 
 
-LossHandler: TypeAlias = Callable[[bytes | None, float], None]
+type LossHandler = Callable[[bytes | None, float], None]
 """Called for each packet that can't be reassembled, with the data of its first fragment (None if that wasn't
 captured) and the time in seconds since 1970.
 """

@@ -180,7 +180,7 @@ class UdpFinder:
             return None
         try:
             inside = opener(udp.data, 0)
-        except (IndexError, struct.error):
+        except IndexError, struct.error:
             return None
         return self._lookahead.settle(inside, udp.data) if isinstance(inside, Guess) else inside
 

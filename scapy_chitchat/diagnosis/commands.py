@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.results.reachability import Reach
@@ -156,7 +156,7 @@ def _format_time(option: str, time: int, origin: int | None) -> str:
         seconds = (time - origin) // SECOND
         return f" {option} +{seconds}" if 0 < seconds <= _MAX_OFFSET else ""
     try:
-        date = datetime.fromtimestamp(time // SECOND, timezone.utc)
-    except (OverflowError, ValueError, OSError):  # after the year 9999
+        date = datetime.fromtimestamp(time // SECOND, UTC)
+    except OverflowError, ValueError, OSError:  # after the year 9999
         return ""
     return f" {option} {date:%Y-%m-%dT%H:%M:%SZ}"

@@ -7,14 +7,14 @@ never change their name, type or meaning. If you add a column, calculate its val
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, MessageType, one_of
 
 VERSION = 1
 """The version of the layout, which is stored in each file's metadata."""
 
-Kind: TypeAlias = Literal["u64", "f64", "time", "flag", "text", "texts", "lists"]
+Kind = Literal["u64", "f64", "time", "flag", "text", "texts", "lists"]
 """A column's type: an unsigned 64-bit integer, a float, nanoseconds since 1970 in UTC, true or null, a string
 (dictionary-encoded), a list of strings, or a list of lists of strings."""
 

@@ -41,7 +41,7 @@ def _send(pid: int, number: int) -> bool:
     """Send a signal to a process, or to a group if ``pid`` is negative. Return False if it no longer exists."""
     try:
         os.kill(pid, number)
-    except (ProcessLookupError, PermissionError):  # macOS answers EPERM if only zombies are left
+    except ProcessLookupError, PermissionError:  # macOS answers EPERM if only zombies are left
         return False
     return True
 

@@ -81,5 +81,5 @@ def _size(receiver: socket.socket) -> int:
 def _usage(receiver: socket.socket) -> _Usage:
     try:
         return _Usage(*_MEMINFO.unpack(receiver.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _MEMINFO.size)))
-    except (OSError, struct.error):  # before Linux 4.12, and in some sandboxes
+    except OSError, struct.error:  # before Linux 4.12, and in some sandboxes
         return _Usage(0, 0, 0)

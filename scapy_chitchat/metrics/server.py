@@ -12,7 +12,6 @@ import socket
 import socketserver
 import sys
 from collections.abc import Callable
-from concurrent import futures
 from concurrent.futures import Future
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from ipaddress import ip_address
@@ -58,7 +57,7 @@ class Questions:
         self._waiting: SimpleQueue[Future[list[Family]]] = SimpleQueue()
 
     def ask(self) -> list[Family]:
-        """Wait for the metrics from the thread that reads messages. Raises futures.TimeoutError after PATIENCE."""
+        """Wait for the metrics from the thread that reads messages. Raises TimeoutError after PATIENCE."""
         answer: Future[list[Family]] = Future()
         self._waiting.put(answer)
         return answer.result(PATIENCE)
@@ -85,7 +84,7 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             try:
                 families = cast(Server, self.server).questions.ask()
-            except futures.TimeoutError:  # not the same class as the built-in TimeoutError in Python 3.10
+            except TimeoutError:
                 self._send(503, _PLAIN, _BLOCKED)
             else:
                 self._send(200, *written(families, self.headers.get("Accept", "")))

@@ -10,9 +10,9 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
-Address: TypeAlias = tuple[str, int] | tuple[str, int, int, int]
+type Address = tuple[str, int] | tuple[str, int, int, int]
 """An address of ``socket``: host and port, and two more items for IPv6."""
 
 LARGEST_DATAGRAM = 65535
@@ -33,10 +33,8 @@ _SO_MEMINFO = 55
 _MEMORY_INFO = struct.Struct("@32xI")
 """Picks SK_MEMINFO_DROPS out of that option's value (linux/sock_diag.h)."""
 
-_Result = TypeVar("_Result")
 
-
-def _with_unix_error(call: Callable[..., _Result], *arguments: Any) -> _Result:
+def _with_unix_error[Result](call: Callable[..., Result], *arguments: Any) -> Result:
     """Return the result of a socket's method. Raise ConnectionRefusedError in place of Windows' WSAECONNRESET."""
     try:
         return call(*arguments)
@@ -82,7 +80,7 @@ class _UdpSocket(socket.socket):
     def sendto(self, *arguments: Any) -> int:
         return self._call(send_with_retries, super().sendto, *arguments)
 
-    def _call(self, method: Callable[..., _Result], *arguments: Any) -> _Result:
+    def _call[Result](self, method: Callable[..., Result], *arguments: Any) -> Result:
         """Call one of the socket's methods, and call it again if it only failed with a report from a router."""
         for _ in range(_MAX_MTU_REPORTS):
             try:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import logging
 from copy import copy
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wire.protocol import MAX_U64
@@ -23,7 +23,7 @@ from scapy_chitchat.wire.protocol import MAX_U64
 if TYPE_CHECKING:
     from scapy_chitchat.node.members import KeyValue, Member
 
-SentKey: TypeAlias = "KeyValue | KeyValueOp"
+type SentKey = KeyValue | KeyValueOp
 
 
 class Numbering:

@@ -11,7 +11,6 @@ import socket
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import TypeVar
 
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
 from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
@@ -32,7 +31,6 @@ NEWER_VERSIONS = VERSIONS[len(USUAL_VERSIONS) :]
 POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""
 
-Found = TypeVar("Found")
 """The result of ``wanted``."""
 
 
@@ -64,7 +62,7 @@ def risen(before: Iterable[NodeDigest], after: Iterable[NodeDigest]) -> list[Chi
     return [id_of(entry) for entry in after if entry.heartbeat > heartbeats.get(id_of(entry), entry.heartbeat)]
 
 
-def ask(
+def ask[Found](
     line: Line,
     question: bytes,
     seconds: float,

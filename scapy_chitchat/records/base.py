@@ -3,11 +3,11 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
-JsonObject: TypeAlias = dict[str, Any]
+JsonObject = dict[str, Any]
 """A JSON object."""
 
 

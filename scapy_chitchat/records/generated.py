@@ -11,7 +11,7 @@ from typing import Any
 
 from scapy_chitchat.records import classes
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES, address_on_wire
-from scapy_chitchat.records.parts import AnyDelta, AnyDigest, Decoded, MessageParts, Stream, WireValue, list_bytes
+from scapy_chitchat.records.parts import Decoded, MessageParts, Stream, WireValue, list_bytes
 from scapy_chitchat.wire import protocol as enums
 from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
 from scapy_chitchat.wire.items import PARSE_ERRORS, SOCKET_SIZES, StuckError, read_blocks, unpackers
@@ -197,7 +197,7 @@ def read_record(
     raise ValueError(kind)
 
 
-def read_message(
+def read_message[AnyDigest, AnyDelta](
     data: bytes,
     limit: int,
     read_digest: Callable[[bytes, int, int | None, int], tuple[AnyDigest, int]],

@@ -5,18 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum
-from typing import Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.wire.items import SOCKET_SIZES
 
-Stream: TypeAlias = tuple[str, bytes, int, int]
+type Stream = tuple[str, bytes, int, int]
 """A compressed stream: the name of the list in it, the bytes of that list, and where its blocks begin and end."""
-
-AnyDigest = TypeVar("AnyDigest")
-AnyDelta = TypeVar("AnyDelta")
 
 
 class Decoded(NamedTuple):
@@ -27,7 +24,7 @@ class Decoded(NamedTuple):
     streams: tuple[Stream, ...]
 
 
-class MessageParts(msgspec.Struct, Generic[AnyDigest, AnyDelta], frozen=True, gc=False):
+class MessageParts[AnyDigest, AnyDelta](msgspec.Struct, frozen=True, gc=False):
     """The result of ``read_message``. Digest and delta have the form that the caller's functions gave them."""
 
     version: int

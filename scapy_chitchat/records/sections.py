@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
-from typing import Any, TypeAlias, TypeVar, cast, get_args
+from typing import Any, cast, get_args
 
 import msgspec
 from msgspec import structs
@@ -16,7 +16,7 @@ from msgspec import structs
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeDigest, NodeOp, SetMaxVersionOp
 from scapy_chitchat.records.identity import ChitchatId, Identified, id_of
 
-Change: TypeAlias = KeyValueOp | SetMaxVersionOp
+type Change = KeyValueOp | SetMaxVersionOp
 """An operation within a section."""
 
 TYPES_WITH_DELTA = frozenset(record.__name__ for record in get_args(Message) if "delta" in record.__struct_fields__)
@@ -94,16 +94,13 @@ def sections(delta: Sequence[DeltaItem]) -> list[Section]:
 
 # --- other identities ---
 
-_Named = TypeVar("_Named", NodeDigest, NodeOp)
-_Message = TypeVar("_Message", bound=Message)
 
-
-def identified(part: _Named, node: ChitchatId) -> _Named:
+def identified[Named: (NodeDigest, NodeOp)](part: Named, node: ChitchatId) -> Named:
     """Return a digest entry or Node operation with the identity ``node`` instead of its own."""
     return part if id_of(part) == node else structs.replace(part, **node._asdict())
 
 
-def with_ids(message: _Message, new: Callable[[ChitchatId], ChitchatId]) -> _Message:
+def with_ids[AnyMessage: Message](message: AnyMessage, new: Callable[[ChitchatId], ChitchatId]) -> AnyMessage:
     """Return a copy of the message in which each node identity ``x`` is replaced by ``new(x)``."""
     changes: dict[str, object] = {}
     if node := body_id_of(message):

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.udp import Address
@@ -15,7 +15,7 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import Tally
 
-Health: TypeAlias = Literal["not checked", "never answered", "stopped", "restarted", "running"]
+type Health = Literal["not checked", "never answered", "stopped", "restarted", "running"]
 """What happened to the node during a replay. It is "not checked" if nothing was sent."""
 
 

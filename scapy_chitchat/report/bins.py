@@ -5,9 +5,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
-Bin = TypeVar("Bin")
 """The statistics for one interval."""
 
 MAX_BINS = 240
@@ -16,16 +14,14 @@ MAX_BINS = 240
 FIRST_WIDTH = 1_000_000_000
 """The initial bin width in nanoseconds, which is the default gossip interval."""
 
-Item = TypeVar("Item")
 
-
-def count_bounded(counter: Counter[Item], item: Item, limit: int) -> None:
+def count_bounded[Item](counter: Counter[Item], item: Item, limit: int) -> None:
     """Add 1 to the count of an item. New items are ignored once the counter has ``limit`` items."""
     if item in counter or len(counter) < limit:
         counter[item] += 1
 
 
-class Bins(Generic[Bin]):
+class Bins[Bin]:
     """A time series in bins of equal width. When there are too many, neighbours are merged into bins twice as wide."""
 
     def __init__(self, start: int, new: Callable[[], Bin], merged: Callable[[Bin, Bin], Bin]) -> None:

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from functools import reduce
-from typing import TypeVar
 
 import msgspec
 
@@ -222,10 +221,7 @@ def _matrix(state: ClusterState, names: Names) -> MatrixChart:
     )
 
 
-_Name = TypeVar("_Name", ChitchatId, str)
-
-
-def _largest(names: Iterable[_Name], totals: Mapping[_Name, float], limit: int) -> list[_Name]:
+def _largest[Name: (ChitchatId, str)](names: Iterable[Name], totals: Mapping[Name, float], limit: int) -> list[Name]:
     """Return the ``limit`` names with the largest ``totals``, in natural order."""
     largest_first = sorted(names, key=lambda name: -totals[name])
     return sorted(largest_first[:limit], key=_natural_order)

@@ -20,12 +20,12 @@ import stat
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import IO, Any, BinaryIO, NamedTuple, TypeAlias
+from typing import IO, Any, BinaryIO, NamedTuple
 from weakref import WeakSet
 
 from scapy_chitchat.util.closed_output import DiscardingWriter
 
-FilePath: TypeAlias = "str | os.PathLike[str]"
+type FilePath = str | os.PathLike[str]
 
 UNFINISHED = ".unfinished"
 """The suffix of a file that is still being written. Its name also starts with _, so that dataset readers skip it."""
@@ -61,7 +61,7 @@ def is_same(file: FilePath | int, stream: IO[Any]) -> bool:
         if sys.platform == "win32":  # it has no inodes for pipes and consoles
             return isinstance(file, int) and _is_same_object(file, stream.fileno())
         return False
-    except (OSError, ValueError, AttributeError):  # a stream may be closed, or None
+    except OSError, ValueError, AttributeError:  # a stream may be closed, or None
         return False
 
 

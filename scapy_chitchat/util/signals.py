@@ -20,7 +20,6 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from math import inf
-from typing import TypeVar
 
 BLOCKED_AFTER = 2.0
 """How many seconds after SIGTERM we start discarding output that is blocked."""
@@ -37,8 +36,6 @@ _KILLED_BY_SIGNAL = 128
 
 _TERMINATING = ("SIGTERM", "SIGHUP", "SIGBREAK")
 
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 _handled_at = -inf
 """When the last Ctrl-C that wasn't ignored arrived."""
@@ -111,7 +108,7 @@ class DeferredCtrlC:
         self.was_pressed = False
         self._is_in_step = False
 
-    def map(self, step: Callable[[_Item], _Result], items: Iterable[_Item]) -> Iterator[_Result]:
+    def map[Item, Result](self, step: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
         """Yield what ``step`` returns for each item. Waiting for the next item can be interrupted at once."""
         is_handled = callable(signal.getsignal(signal.SIGINT))  # SIG_IGN and SIG_DFL are not functions
         with on_ctrl_c(self._pressed) if is_handled else nullcontext():

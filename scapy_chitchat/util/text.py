@@ -8,7 +8,6 @@ import json
 import re
 from collections.abc import Callable, Iterable, Sequence
 from fnmatch import fnmatchcase
-from typing import TypeAlias
 
 _escape = codecs.lookup("unicode_escape").encode
 
@@ -158,7 +157,7 @@ def literal(pattern: str) -> str:
     return pattern.replace("[", "[[]")
 
 
-Patterns: TypeAlias = str | Sequence[str]
+type Patterns = str | Sequence[str]
 """One pattern, or several of which any may match."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from time import time_ns
 from typing import Literal
 
@@ -69,7 +69,7 @@ def parse_moment(text: str) -> Moment:
         raise ValueError(f"{text!r} has an offset but no time: put a T before the time, as in 2026-11-25T16:30+01:00")
     try:
         return _parse_date(without_zone, is_utc=without_zone != text)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise ValueError(
             f"{text!r} is not a valid time: use 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or "
             "+10m for a time after the first message, or -10m for ten minutes ago"
@@ -84,7 +84,7 @@ def _parse_date(text: str, *, is_utc: bool) -> Moment:
     if is_utc:
         if date.utcoffset():
             raise ValueError("two time zones")
-        date = date.replace(tzinfo=timezone.utc)
+        date = date.replace(tzinfo=UTC)
     elif date.tzinfo is None:
         date = date.astimezone()
         zone = f"{date:%Z, UTC%z}" if date.utcoffset() else ""
@@ -138,10 +138,10 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
     A time that is too early or too late to be a date is returned as seconds since 1970.
     """
     try:
-        date = datetime.fromtimestamp(nanoseconds // SECOND, timezone.utc)
+        date = datetime.fromtimestamp(nanoseconds // SECOND, UTC)
         if zone == "local":
             date = date.astimezone()
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return f"{nanoseconds / SECOND:.3f}"
     milliseconds = nanoseconds % SECOND // 10**6
     suffix = "" if zone == "local" else "Z"
@@ -153,5 +153,5 @@ def generation_text(generation_id: int) -> str:
     for unit in (SECOND, 10**6, 1000, 1):  # Quickwit uses nanoseconds, and chitchat's test server uses seconds
         seconds = generation_id // unit
         if _YEAR_2015 <= seconds < _YEAR_2100:
-            return f"{datetime.fromtimestamp(seconds, timezone.utc):{_DATE}}Z"
+            return f"{datetime.fromtimestamp(seconds, UTC):{_DATE}}Z"
     return str(generation_id)

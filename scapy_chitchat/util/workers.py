@@ -18,11 +18,9 @@ from multiprocessing import get_context
 from multiprocessing.connection import Connection, wait
 from queue import SimpleQueue
 from types import ModuleType, TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from scapy_chitchat.util.signals import without_interrupts
-
-Result = TypeVar("Result")
 
 TASKS_PER_WORKER = 3
 """How many tasks per worker may be outstanding. More keep the workers busy, but their results pile up in memory."""
@@ -52,7 +50,7 @@ class Worker:
                 self._wait_for_start()
             _send(self._pipe, (method, arguments))
             result, error = self._pipe.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             self._process.join()
             raise WorkerDied(_describe_exit(self._process.exitcode)) from None
         if error is not None:
@@ -106,7 +104,7 @@ def _serve(pipe: Connection, make: Callable[..., object], arguments: tuple[objec
         served = make(*arguments)
         while True:
             _send(pipe, _answer(served, *pipe.recv()))
-    except (EOFError, BrokenPipeError, ConnectionResetError):
+    except EOFError, BrokenPipeError, ConnectionResetError:
         return  # the other process has closed the pipe or ended
 
 
@@ -129,13 +127,13 @@ class Workers(AbstractContextManager["Workers"]):
         self._threads = ThreadPoolExecutor(max(1, len(self.all)))  # starts none before its first task
         self._waiting: deque[Future[Any]] = deque()
 
-    def in_order(self, tasks: Iterable[Callable[[Worker], Result]]) -> Iterator[Result]:
+    def in_order[Result](self, tasks: Iterable[Callable[[Worker], Result]]) -> Iterator[Result]:
         """Call each task with a free worker. Yield the results in order. A task is allowed to wait for earlier ones."""
         for task in tasks:
             yield from self.put(task)
         yield from self.rest()
 
-    def put(self, task: Callable[[Worker], Result]) -> Iterator[Result]:
+    def put[Result](self, task: Callable[[Worker], Result]) -> Iterator[Result]:
         """Call a task with a free worker, in a thread. Yield the results that are ready, in the order of the tasks.
 
         The task starts when the caller begins to iterate. If there are TASKS_PER_WORKER tasks per worker, wait for the
@@ -151,7 +149,7 @@ class Workers(AbstractContextManager["Workers"]):
         while self._waiting:
             yield self._waiting.popleft().result()
 
-    def _do(self, task: Callable[[Worker], Result]) -> Result:
+    def _do[Result](self, task: Callable[[Worker], Result]) -> Result:
         worker = self._free.get()
         try:
             return task(worker)

@@ -8,7 +8,7 @@ the guards from edits.py, and checks that nothing would end up after the end of 
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from scapy.fields import AnyField, Field, RawVal
 from scapy.packet import Packet
@@ -27,7 +27,7 @@ from scapy_chitchat.wire.undissected import missing_list_error, partial_dissecti
 if TYPE_CHECKING:
     from scapy_chitchat.wire.packet import WirePacket
 
-Diagram: TypeAlias = list[tuple[Packet, list[tuple[BareField, str, bytes]]]]
+type Diagram = list[tuple[Packet, list[tuple[BareField, str, bytes]]]]
 """What Scapy's ``psdump`` draws: each layer, with the text and the bytes of each of its fields."""
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from itertools import pairwise
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 from scapy.base_classes import Gen
 from scapy.fields import AnyField, ByteField, ConditionalField, Field
@@ -19,7 +19,7 @@ from scapy.volatile import VolatileValue
 
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
-BareField: TypeAlias = Field[Any, Any]
+type BareField = Field[Any, Any]
 """A field without a condition around it."""
 
 VERSION = "version"

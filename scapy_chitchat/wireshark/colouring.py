@@ -13,7 +13,6 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
-from typing import TypeAlias
 
 from scapy_chitchat.wireshark.filters import COLOURS
 
@@ -23,7 +22,7 @@ COLORFILTERS = "colorfilters"
 COLORING_RULES = "coloring_rules.jsonc"
 """The name of the file with the colouring rules in Wireshark 5."""
 
-_JsonRule: TypeAlias = dict[str, object]
+type _JsonRule = dict[str, object]
 """A rule in ``coloring_rules.jsonc``. Its only key is the rule's name, which maps to its filter and colours."""
 
 _OUR_RULES = [  # don't colour an ICMP error that merely quotes a message

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``analyze_captures``, which gives Python programs the results of ``diagnose`` and ``state``."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -90,7 +90,7 @@ def test_empty_file_is_not_ok(tmp_path):
     [
         pytest.param(str, id="string of seconds"),
         pytest.param(lambda seconds: seconds * SECOND, id="integer of nanoseconds"),
-        pytest.param(lambda seconds: datetime.fromtimestamp(seconds, timezone.utc), id="datetime"),
+        pytest.param(lambda seconds: datetime.fromtimestamp(seconds, UTC), id="datetime"),
     ],
 )
 def test_until_accepts_a_string_nanoseconds_or_a_datetime(convert):

@@ -12,7 +12,7 @@ from scapy_chitchat import ChitchatSession, read_messages
 from scapy_chitchat.capture import CaptureError, Counters, notes
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.net.addresses import join_address
-from tests.support.captures import UNUSUAL_CAPTURES
+from tests.support.captures import UNUSUAL_CAPTURES, unusual_capture
 
 IPV4_PODS = ("10.244.1.5:7280", "10.244.2.7:7280")
 IPV6_PODS = ("[fd00::1]:7280", "[fd00::2]:7280")
@@ -69,7 +69,7 @@ EXPECTED = TUNNELS | LINK_TYPES | OTHER_HEADERS | FILE_FORMATS
 @pytest.mark.parametrize("name", EXPECTED)
 def test_read_messages_reports_the_inner_addresses_and_the_tunnel(name):
     expected = EXPECTED[name]
-    messages = list(read_messages(UNUSUAL_CAPTURES / name))
+    messages = list(read_messages(unusual_capture(name)))
     assert [(message.source, message.destination) for message in messages] == [expected.addresses] * expected.messages
     for message in messages:
         if expected.tunnel:
@@ -87,13 +87,13 @@ def test_chitchat_session_reports_the_inner_addresses(name):
         return join_address(ip.src, packet[UDP].sport), join_address(ip.dst, packet[UDP].dport)
 
     expected = EXPECTED[name]
-    packets = sniff(opened_socket=CaptureSocket(UNUSUAL_CAPTURES / name), session=ChitchatSession, quiet=True)
+    packets = sniff(opened_socket=CaptureSocket(unusual_capture(name)), session=ChitchatSession, quiet=True)
     assert [addresses(packet) for packet in packets] == [expected.addresses] * expected.messages
 
 
 @pytest.mark.parametrize("name", TUNNELS | LINK_TYPES)
 def test_chitchat_session_finds_the_messages_with_scapys_own_reader(name):
-    packets = sniff(offline=str(UNUSUAL_CAPTURES / name), session=ChitchatSession, quiet=True)
+    packets = sniff(offline=str(unusual_capture(name)), session=ChitchatSession, quiet=True)
     assert len(packets) == EXPECTED[name].messages
 
 
@@ -113,12 +113,12 @@ def test_only_tunnelled_messages_in_a_mixed_capture_have_a_tunnel():
     ],
 )
 def test_datagram_network_names_the_vlan_or_vxlan(name, networks):
-    assert {message.datagram.network for message in read_messages(UNUSUAL_CAPTURES / name)} == networks
+    assert {message.datagram.network for message in read_messages(unusual_capture(name))} == networks
 
 
 @pytest.mark.parametrize("as_given", [False, True])
 def test_datagram_capture_is_the_index_of_its_file(as_given):
-    paths = [UNUSUAL_CAPTURES / name for name in ("lt1-fcsbits.pcap", "ng-2sect-lt.pcapng", "vlan.pcap")]
+    paths = [unusual_capture(name) for name in ("lt1-fcsbits.pcap", "ng-2sect-lt.pcapng", "vlan.pcap")]
     datagrams = [message.datagram for message in read_messages(paths, as_given=as_given)]
     origins = sorted((datagram.capture, datagram.network) for datagram in datagrams)
     assert origins == [(0, "")] * 4 + [(1, "")] * 4 + [(2, "vlan 100")] * 4
@@ -133,7 +133,7 @@ def test_datagram_capture_is_the_index_of_its_file(as_given):
     ],
 )
 def test_pcapng_times_use_the_resolution_and_offset_of_their_interface(name, first_time, gap):
-    times = [message.time for message in read_messages(UNUSUAL_CAPTURES / name)]
+    times = [message.time for message in read_messages(unusual_capture(name))]
     assert str(times[0]) == first_time
     assert float(times[1] - times[0]) == pytest.approx(gap)
     assert {int(time) for time in times} == {int(times[0])}  # the wrong unit would be off by far more than a second
@@ -152,7 +152,7 @@ def test_pcapng_times_use_the_resolution_and_offset_of_their_interface(name, fir
     ],
 )
 def test_damaged_file_yields_its_good_messages_and_then_a_one_line_error(name, good_messages, error):
-    messages = read_messages(UNUSUAL_CAPTURES / name)
+    messages = read_messages(unusual_capture(name))
     for _ in range(good_messages):
         next(messages)
     with pytest.raises(CaptureError, match=error) as raised:
@@ -162,7 +162,7 @@ def test_damaged_file_yields_its_good_messages_and_then_a_one_line_error(name, g
 
 def notes_for(name):
     counters = Counters()
-    list(read_messages(UNUSUAL_CAPTURES / name, counters=counters))
+    list(read_messages(unusual_capture(name), counters=counters))
     return list(notes(counters))
 
 

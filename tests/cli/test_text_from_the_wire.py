@@ -267,8 +267,7 @@ def assert_is_plain_text(text, origin, allowed=""):
 def assert_file_is_harmless(path):
     if path.suffix == ".csv":  # CSV has no escapes, so a value only has to stay in its cell
         with path.open(newline="", encoding="utf-8") as file:
-            lines = (line.replace("\0", "") for line in file)  # Python 3.10 rejects NUL
-            assert len({len(row) for row in csv.reader(lines)}) == 1
+            assert len({len(row) for row in csv.reader(file)}) == 1
         return
     text = path.read_bytes().decode()
     if path.suffix == ".html":

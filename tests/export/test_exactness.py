@@ -9,7 +9,7 @@ from scapy_chitchat import CaptureError, Cluster, read_messages
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
-from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, UNUSUAL_CAPTURES
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, UNUSUAL_CAPTURES, unusual_capture
 from tests.support.commands import run
 from tests.support.exports import message_row, operation_rows, parse_json_row, read_table, rows_by_message
 from tests.support.hostile_strings import write_hostile_capture
@@ -72,12 +72,12 @@ def test_tables_match_the_json_output(name, tmp_path):
 
 @pytest.mark.parametrize("name", UNUSUAL_BUT_READABLE)
 def test_tables_match_the_json_of_unusual_capture_formats(name, tmp_path):
-    assert_export_matches_json(read_messages(UNUSUAL_CAPTURES / name), tmp_path)
+    assert_export_matches_json(read_messages(unusual_capture(name)), tmp_path)
 
 
 @pytest.mark.parametrize("name", DAMAGED_AFTER_ONE_MESSAGE)
 def test_tables_match_the_json_of_the_readable_part_of_a_damaged_capture(name, tmp_path):
-    messages = read_messages(UNUSUAL_CAPTURES / name)
+    messages = read_messages(unusual_capture(name))
     assert_export_matches_json([next(messages)], tmp_path)
     with pytest.raises(CaptureError):
         next(messages)

@@ -9,7 +9,7 @@ import pytest
 from tests.support import ROOT
 
 
-@pytest.mark.parametrize("python", ["3.10", "3.12", "3.14"])
+@pytest.mark.parametrize("python", ["3.14", "3.15"])
 @pytest.mark.parametrize("libc", ["gnu", "musl"])
 @pytest.mark.parametrize("cpu", ["x86_64", "aarch64"])
 def test_every_dependency_has_a_wheel(cpu, libc, python):

@@ -160,7 +160,7 @@ def test_handle_error_prints_bugs_but_not_connection_resets(capsys):
         for error in (ConnectionResetError("client left"), ValueError("a bug")):
             try:
                 raise error
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 server.handle_error(None, ("127.0.0.1", 1))
     stderr = capsys.readouterr().err
     assert "ValueError: a bug" in stderr

@@ -174,7 +174,7 @@ def main() -> int:
     for seed in seeds:
         try:
             account = run_trial(seed, real_nodes=options.real) or run_lease_trial(seed, real_nodes=options.real)
-        except (AssertionError, ValueError):
+        except AssertionError, ValueError:
             account = traceback.format_exc()
         if account:
             failures += 1

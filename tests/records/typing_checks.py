@@ -4,7 +4,7 @@
 Each ``type: ignore`` marks a line that must be an error. If it isn't one, mypy reports the comment as unused.
 """
 
-from typing_extensions import assert_type
+from typing import assert_type
 
 from scapy_chitchat import Message, decode
 from scapy_chitchat.records.classes import (

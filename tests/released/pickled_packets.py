@@ -95,7 +95,7 @@ def outcome_of(edit, packet):
         data = bytes(message)
     except UnbuildableError:
         return UNBUILDABLE
-    except (AttributeError, IndexError):  # there is no item or block to edit
+    except AttributeError, IndexError:  # there is no item or block to edit
         return None
     return ", ".join(map(_label, getattr(Chitchat(data), name) or []))
 

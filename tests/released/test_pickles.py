@@ -41,8 +41,6 @@ FUZZED = ["fuzzed-items", "fuzzed-lists"]
 
 def unpickle(name, folder=FOLDER):
     data = (folder / f"{name}.pickle").read_bytes()
-    if b"_rebuild_pkt" in data and not hasattr(Ether, "_rebuild_pkt"):
-        pytest.skip("Scapy 2.8 pickled this frame in a way that Scapy 2.7 can't load")
     return pickle.loads(data)
 
 

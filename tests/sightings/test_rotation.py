@@ -62,7 +62,7 @@ def three_hosts(path):
 
 def three_hosts_with_wrong_clocks(path):
     clock_errors = (0, 40 * MILLISECOND, -700 * MILLISECOND)
-    return list(map(shifted, three_hosts(path), clock_errors))
+    return list(map(shifted, three_hosts(path), clock_errors, strict=True))
 
 
 def every_frame_three_times(path):

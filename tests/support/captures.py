@@ -5,6 +5,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support import PCAPS, ROOT
 
 THREE_NODES_PCAP = PCAPS / "v0-three-nodes.pcap"
@@ -45,3 +47,10 @@ def is_quick_capture(capture: Path) -> bool:
 def capture_id(capture: Path) -> str:
     """Return the id of a test case for this capture."""
     return f"{capture.parent.name}/{capture.name}"
+
+
+def unusual_capture(name: str) -> Path:
+    """Return the path of a file in UNUSUAL_CAPTURES. Skips the test if the file needs lz4, and that is missing."""
+    if name.endswith(".lz4"):
+        pytest.importorskip("lz4.frame")
+    return UNUSUAL_CAPTURES / name

@@ -127,7 +127,7 @@ def udp_server(answer: Callable[[bytes], bytes | None]) -> Iterator[tuple[str, i
         while not is_stopping.is_set():
             try:
                 data, sender = server.recvfrom(65536)
-            except (TimeoutError, ConnectionResetError):  # Windows reports a closed client port this way
+            except TimeoutError, ConnectionResetError:  # Windows reports a closed client port this way
                 continue
             reply = answer(data)
             if reply is not None:

@@ -10,7 +10,6 @@ The lab opens a socket at the destination of everything that it sends, so no pac
 
 from __future__ import annotations
 
-import ctypes
 import os
 import signal
 import socket
@@ -43,13 +42,12 @@ _MARKER_PORT = 9999
 @contextmanager
 def _inside(command_prefix: Sequence[str]) -> Iterator[None]:
     """Move the calling thread into a namespace for the duration of the block."""
-    setns = ctypes.CDLL(None).setns  # os.setns needs Python 3.12
     with open("/proc/thread-self/ns/net") as original, open(f"/run/netns/{command_prefix[-1]}") as target:
-        assert setns(target.fileno(), 0) == 0
+        os.setns(target)
         try:
             yield
         finally:
-            assert setns(original.fileno(), 0) == 0
+            os.setns(original)
 
 
 def socket_in_namespace(command_prefix: Sequence[str], *arguments: int) -> socket.socket:

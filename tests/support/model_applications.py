@@ -142,7 +142,7 @@ def has_expired(keys, time):
 def field_of(keys, name):
     try:
         return json.loads(keys["meta"])[name]
-    except (KeyError, ValueError, TypeError, RecursionError):
+    except KeyError, ValueError, TypeError, RecursionError:
         return None
 
 

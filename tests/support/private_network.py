@@ -7,7 +7,6 @@ those that already exist stay where they were. Unlike namespaces.py, this starts
 
 from __future__ import annotations
 
-import ctypes
 import os
 import socket
 import struct
@@ -18,7 +17,6 @@ from contextlib import contextmanager
 from tests.support.namespaces import NoNamespaces
 
 _CURRENT_NAMESPACE = "/proc/thread-self/ns/net"
-_CLONE_NEWNET = 0x40000000
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
 
 _private_inodes: set[int] = set()
@@ -41,11 +39,12 @@ def enter_private_network() -> Iterator[None]:
         return
     if sys.platform != "linux":
         raise NoNamespaces("only Linux has network namespaces")
-    libc = ctypes.CDLL(None, use_errno=True)  # os.unshare and os.setns need Python 3.12
     with open(_CURRENT_NAMESPACE) as original:
-        # Entering the namespace that we're already in proves that we will be allowed to come back.
-        if libc.setns(original.fileno(), _CLONE_NEWNET) or libc.unshare(_CLONE_NEWNET):
-            raise NoNamespaces(f"creating a network namespace needs root: {os.strerror(ctypes.get_errno())}")
+        try:
+            os.setns(original)  # entering the namespace that we're already in proves that we may come back
+            os.unshare(os.CLONE_NEWNET)
+        except OSError as error:
+            raise NoNamespaces(f"creating a network namespace needs root: {error.strerror}") from None
         inode = os.stat(_CURRENT_NAMESPACE).st_ino
         _private_inodes.add(inode)
         try:
@@ -53,22 +52,18 @@ def enter_private_network() -> Iterator[None]:
             yield
         finally:
             _private_inodes.remove(inode)
-            if libc.setns(original.fileno(), _CLONE_NEWNET):
-                raise OSError(ctypes.get_errno(), "could not return to the original network namespace")
+            os.setns(original)
 
 
 @contextmanager
 def enter_namespace(command_prefix: list[str]) -> Iterator[None]:
     """Run the block in a namespace from namespaces.py. Sockets that it opens stay there afterward."""
-    libc = ctypes.CDLL(None, use_errno=True)
     with open(_CURRENT_NAMESPACE) as original, open(f"/var/run/netns/{command_prefix[-1]}") as other:
-        if libc.setns(other.fileno(), _CLONE_NEWNET):
-            raise OSError(ctypes.get_errno(), "could not enter the network namespace")
+        os.setns(other)
         try:
             yield
         finally:
-            if libc.setns(original.fileno(), _CLONE_NEWNET):
-                raise OSError(ctypes.get_errno(), "could not return to the original network namespace")
+            os.setns(original)
 
 
 def _bring_loopback_up() -> None:

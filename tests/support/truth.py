@@ -12,7 +12,7 @@ import json
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from scapy_chitchat.records.identity import ChitchatId
 
@@ -22,7 +22,7 @@ _MILLISECONDS = {"interval", "initial_interval", "max_interval", "grace", "dead_
 _ID = re.compile(r"(?s)(.*):(\d+):(\[[^]]*\]:\d+|[^:]*:\d+)")
 
 
-NodeRun: TypeAlias = ChitchatId
+NodeRun = ChitchatId
 """One generation of a node, from its start until it exits."""
 
 

@@ -6,15 +6,13 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable, Container
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 TIMEOUT = 60
 """Seconds to wait for something that must happen. It's generous because only a failing test waits this long."""
 
 
-def wait_until(
+def wait_until[T](
     get_value: Callable[[], T], timeout: float = TIMEOUT, *, evidence: Callable[[], object] | None = None
 ) -> T:
     """Wait until ``get_value()`` is true, and return that value.
@@ -45,7 +43,7 @@ def wait_until_contains(get_value: Callable[[], Container[Any]], item: object, t
     _wait_for(get_value, lambda value: item in value, f"something that contains {item!r}", timeout)
 
 
-def poll(get_value: Callable[[], T], is_ready: Callable[[T], object] = bool, timeout: float = TIMEOUT) -> T:
+def poll[T](get_value: Callable[[], T], is_ready: Callable[[T], object] = bool, timeout: float = TIMEOUT) -> T:
     """Return the first value that is ready, or else the last one. Use this when a timeout isn't a failure."""
     deadline = time.monotonic() + timeout
     pauses = itertools.chain((0.01, 0.02, 0.05), itertools.repeat(0.1))
@@ -56,7 +54,7 @@ def poll(get_value: Callable[[], T], is_ready: Callable[[T], object] = bool, tim
         time.sleep(next(pauses))
 
 
-def _wait_for(get_value: Callable[[], T], is_ready: Callable[[T], bool], expectation: str, timeout: float) -> None:
+def _wait_for[T](get_value: Callable[[], T], is_ready: Callable[[T], bool], expectation: str, timeout: float) -> None:
     __tracebackhide__ = True
     value = poll(get_value, is_ready, timeout)
     if not is_ready(value):

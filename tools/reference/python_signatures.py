@@ -73,7 +73,7 @@ def function_signature(title: str, function: Any) -> str:
             if default and _CONSTANT_NAME.search(ast.unparse(default)):  # readers can't look up a private constant
                 value = eval(ast.unparse(default), inspect.unwrap(function).__globals__)
                 defaults[index] = ast.Name(format_default(value))
-    parameters = ast.unparse(arguments).replace("lambda :", "lambda:")  # Python 3.10 adds the space
+    parameters = ast.unparse(arguments)
     parameters = parameters.replace("'", '"')
     result = display_type(ast.unparse(definition.returns), function)
     return f"{title}({parameters}) -> {result}".removesuffix(" -> None")

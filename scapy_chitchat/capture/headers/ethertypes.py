@@ -20,11 +20,11 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterator
-from typing import NamedTuple, TypeAlias, final
+from typing import NamedTuple, final
 
 from msgspec import Struct
 
-Opener: TypeAlias = "Callable[[bytes, int], NextHeader | Guess | None]"
+type Opener = Callable[[bytes, int], NextHeader | Guess | None]
 
 MAX_STEPS = 32
 """The maximum number of headers in front of an IP packet, and of labels, tags or extensions in one header."""

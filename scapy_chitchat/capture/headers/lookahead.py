@@ -47,7 +47,7 @@ class Lookahead(Struct, gc=False):
             self._steps_left -= 1
             try:
                 following = opener(data, at)
-            except (IndexError, struct.error):
+            except IndexError, struct.error:
                 continue
             if type(following) is Guess:
                 untried += [following.otherwise, *reversed(following.candidates)]

@@ -85,7 +85,7 @@ class ExpressionFilter(PortFilter):
             udp = UdpFinder(self.counters, fragments).find(frame, frame, ())
         except KeyError:
             return [frame]  # the reader reports the unknown link type
-        except (IndexError, struct.error, TooDeep):
+        except IndexError, struct.error, TooDeep:
             udp = None
 
         is_in_tunnel = self.counters.tunnels > tunnels_before

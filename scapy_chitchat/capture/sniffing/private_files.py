@@ -45,5 +45,5 @@ def _create_private(path: str, inputs: list[os.stat_result], opened: ExitStack) 
     try:
         with acting_as(sudo_account()):  # a private file of root's would be of no use to whoever ran sudo
             return create()
-    except (PermissionError, CaptureError):  # only root can write to the folder, or we may not change our user
+    except PermissionError, CaptureError:  # only root can write to the folder, or we may not change our user
         return create()

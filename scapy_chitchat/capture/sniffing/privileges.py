@@ -81,7 +81,7 @@ def _account(user: str) -> Account:
     try:
         entry = pwd.getpwuid(int(name)) if name.isdecimal() else pwd.getpwnam(name)
         uid, gid, groups = entry.pw_uid, entry.pw_gid, os.getgrouplist(entry.pw_name, entry.pw_gid)
-    except (KeyError, OverflowError):
+    except KeyError, OverflowError:
         if not (name.isdecimal() or name == "nobody"):
             raise CaptureError(f"there is no user {user}: specify one with --user") from None
         uid = gid = int(name) if name.isdecimal() else _NOBODY  # containers often have no entry for their user

@@ -16,7 +16,7 @@ EXIT_TIMEOUT = 2.0
 """How many seconds the program gets to exit before it is killed."""
 
 
-def _follow_input(program: "subprocess.Popen[bytes]") -> None:
+def _follow_input(program: subprocess.Popen[bytes]) -> None:
     while os.read(0, 1024):
         program.send_signal(getattr(signal, "SIGINFO", None) or signal.SIGUSR1)
     _stop(program)
@@ -24,7 +24,7 @@ def _follow_input(program: "subprocess.Popen[bytes]") -> None:
     program.kill()
 
 
-def _stop(program: "subprocess.Popen[bytes]") -> None:
+def _stop(program: subprocess.Popen[bytes]) -> None:
     program.send_signal(getattr(signal, "CTRL_BREAK_EVENT", signal.SIGTERM))
 
 

@@ -22,7 +22,7 @@ from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, TextIO, TypeVar
+from typing import NamedTuple, TextIO
 
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, Frame
 from scapy_chitchat.capture.address_owners import AddressOwners, Names
@@ -45,8 +45,6 @@ DATAGRAM_OVERHEAD = 64
 
 PIECE_BYTES = 4096
 """The most that is written to standard output at once, unless a single line is longer."""
-
-_Found = TypeVar("_Found")
 
 
 @dataclass
@@ -256,7 +254,7 @@ class BatchPrinter:
         return (CapturedMessage(datagram, self._options.stream_bytes) for datagram in unbundled(bundle))
 
 
-def _prepared_finder(found: list[_Found]) -> Callable[[CapturedMessage], _Found]:
+def _prepared_finder[Found](found: list[Found]) -> Callable[[CapturedMessage], Found]:
     """Return a stand-in for ``cluster_finder()`` or ``name_finder()`` that hands out the main process's results.
 
     It doesn't need to look at the message, because ``Selection.keeps`` asks exactly once per message, in order.

@@ -21,7 +21,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.util.text import one_line
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from rich.style import StyleType
     from rich.table import Table
 
-Row: TypeAlias = dict[str, str]
+type Row = dict[str, str]
 """The cells of a row, keyed by column title."""
 
 SHORTEST_TEXT = 16

@@ -84,7 +84,7 @@ class Window(msgspec.Struct, gc=False):
         """Do the same as calling ``report`` for each of these times, but in one step if possible."""
         capacity = settings.window
         previous_times = [self.last, *times]
-        intervals = [interval // MICROSECOND for interval in map(sub, times, previous_times)]
+        intervals = [interval // MICROSECOND for interval in map(sub, times, previous_times, strict=False)]
         first_slot = self.oldest if self.count == capacity else self.count
         has_room = first_slot + len(times) <= capacity
         if self.last and self.kept and has_room:

@@ -169,7 +169,7 @@ class Replicas(NumberColumns):
     def _higher_heartbeats(self, digest: Digest) -> Iterable[tuple[int, int]]:
         """Return (place, heartbeat) for each known subject whose heartbeat is higher in the digest than here."""
         if digest.places is self.order:
-            is_higher = map(gt, digest.heartbeats, self.heartbeats)
+            is_higher = map(gt, digest.heartbeats, self.heartbeats, strict=False)
             return compress(enumerate(digest.heartbeats), is_higher)
         higher = []
         for place, heartbeat in zip(map(self.places.get, digest.places), digest.heartbeats, strict=True):
@@ -199,7 +199,7 @@ class Replicas(NumberColumns):
             predicted = column[:size]
             predicted[own_place] = stated[own_place]
             if stated != predicted:
-                differs = map(ne, stated, predicted)
+                differs = map(ne, stated, predicted, strict=False)
                 differing_places.update(compress(count(), differs))
         if not differing_places:
             return []

@@ -71,7 +71,7 @@ def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], in
         executor = client.get_executor(pure=False)
         try:
             yield executor, capacity
-        except (CancelledError, CommClosedError):
+        except CancelledError, CommClosedError:
             raise NoCluster(f"{address}: lost contact with the scheduler: {CONTINUE}") from None
         finally:
             executor.shutdown(wait=False)

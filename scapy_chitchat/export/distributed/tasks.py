@@ -14,7 +14,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Lock
-from typing import TypeAlias
 
 import msgspec
 
@@ -30,7 +29,7 @@ from scapy_chitchat.export.writer import Writer
 _ONE_AT_A_TIME = Lock()
 """A Dask worker may have several threads, but the message caches aren't thread-safe."""
 
-TableSizes: TypeAlias = dict[str, tuple[int, int]]
+TableSizes = dict[str, tuple[int, int]]
 """The number of files and of rows, by table."""
 
 

@@ -72,7 +72,7 @@ def vendored_release(path: str) -> str:
         return ""
     try:
         manifest = Path(package, "Cargo.toml").read_text("utf-8")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     version = re.search(r'^version *= *"(.+)"', manifest, re.MULTILINE)
     return version[1] if version else ""

@@ -14,7 +14,6 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import TypeAlias, TypeVar
 
 from msgspec import structs
 
@@ -25,8 +24,6 @@ from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections, with_ids
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-
-T = TypeVar("T")
 
 LARGEST_NARROWED = 2**20
 """Messages that decompress to more bytes than this aren't edited, because each try would take a node seconds."""
@@ -50,10 +47,10 @@ _BOUNDARIES = (2**8 - 1, 2**8, 2**16 - 1, 2**16, 2**32 - 1, 2**32, 2**53 - 1, 2*
 _SIMPLE_NUMBERS = (*range(9), 10, 100, *_BOUNDARIES)
 """The numbers to try, simplest first. If only a boundary still fails, that hints at an overflow."""
 
-Fails: TypeAlias = Callable[[CaseMessages], bool]
+type Fails = Callable[[CaseMessages], bool]
 """Returns True if these messages make a fresh node fail in the same way as the original case."""
 
-MessageFails: TypeAlias = Callable[[Message], bool]
+type MessageFails = Callable[[Message], bool]
 """Tries a replacement for one message of the case. If the node still fails, it keeps the change and returns True."""
 
 
@@ -281,7 +278,7 @@ def _simpler_strings(value: str) -> tuple[str, ...]:
     return ("", *fillers, *prefixes)
 
 
-def fewest(
+def fewest[T](
     items: Sequence[T], fails: Callable[[Sequence[T]], bool], keep_going: Callable[[], bool] = lambda: True
 ) -> list[T]:
     """Return as few of the items as possible for which ``fails`` is still True, in their original order.

@@ -8,18 +8,15 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS
-
-Member = TypeVar("Member")
 
 QUICK_START = 1.0
 """A node that starts in fewer seconds than this is restarted for every test. Reusing a node saves time, but leaves some
 doubt about whether the members of an earlier test caused a failure."""
 
 
-def first_culprit(
+def first_culprit[Member](
     suspects: list[Member],
     fails: Callable[[list[Member]], bool],
     test_seconds: float,
@@ -53,7 +50,7 @@ def _split_fraction(test_seconds: float, start_seconds: float) -> float:
     return test_seconds / (2 * test_seconds + start_seconds)
 
 
-def joint_culprits(suspects: Sequence[Member], fails: Callable[[list[Member]], bool]) -> list[Member]:
+def joint_culprits[Member](suspects: Sequence[Member], fails: Callable[[list[Member]], bool]) -> list[Member]:
     """Return up to MAX_CULPRITS members that have just failed together, or an empty list if it takes more.
 
     The last member of the shortest failing prefix must be needed, or a shorter prefix would have failed. We keep that
@@ -69,7 +66,7 @@ def joint_culprits(suspects: Sequence[Member], fails: Callable[[list[Member]], b
     return []
 
 
-def _end_of_shortest_failing_prefix(
+def _end_of_shortest_failing_prefix[Member](
     suspects: Sequence[Member], needed: list[Member], fails: Callable[[list[Member]], bool]
 ) -> int:
     """Return the index of the first suspect that fails together with those before it and the ``needed`` members."""

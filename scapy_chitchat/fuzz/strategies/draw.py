@@ -10,14 +10,10 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
-
-T = TypeVar("T")
-
 
 DEFAULT_RECEIVER = ChitchatId("receiver", 1, "127.0.0.1:7280")
 """The identity of the target while its own is unknown."""
@@ -116,11 +112,11 @@ class Draw:
         """Return True in ``percent`` of 100 calls on average."""
         return self.bits(48) % 100 < percent
 
-    def pick(self, choices: Sequence[T]) -> T:
+    def pick[T](self, choices: Sequence[T]) -> T:
         """Return one of the choices at random."""
         return choices[self.bits(48) % len(choices)]
 
-    def weighted(self, choices: Sequence[tuple[int, T]]) -> T:
+    def weighted[T](self, choices: Sequence[tuple[int, T]]) -> T:
         """Return one of the values at random. ``choices``: pairs of a weight and a value."""
         left = self.below(sum(weight for weight, _ in choices))
         for weight, choice in choices:
@@ -129,7 +125,7 @@ class Draw:
                 return choice
         raise AssertionError
 
-    def some(self, items: Sequence[T], max_count: int) -> list[T]:
+    def some[T](self, items: Sequence[T], max_count: int) -> list[T]:
         """Return up to ``max_count`` of the items, chosen at random. They stay in their order."""
         left = min(self.below(max_count + 1), len(items))
         chosen = []

@@ -6,7 +6,7 @@ All other strategies make V0 and V1, so that a new version changes none of their
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import structs
 
@@ -23,8 +23,6 @@ from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField
 from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import ProtocolVersion
-
-R = TypeVar("R", bound=Record)
 
 VERSIONS = [version.value for version in ProtocolVersion if version > ProtocolVersion.V1]
 """The protocol versions that this strategy makes."""
@@ -49,7 +47,7 @@ def _base(draw: Draw, case_number: int) -> list[Message]:
         return []
 
 
-def _filled(draw: Draw, record: R) -> R:
+def _filled[R: Record](draw: Draw, record: R) -> R:
     """Return a message or an item with drawn values in the fields that depend on the version, also in its items."""
     name = type(record).__name__
     layer = getattr(layers, f"Chitchat{name}" if isinstance(record, Message) else name)

@@ -3,8 +3,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, LENGTHS, Draw
 from scapy_chitchat.fuzz.strategies.messages import (
     ack,
@@ -25,8 +23,6 @@ from scapy_chitchat.records.codec import STATUSES, encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import Change, reached
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, ProtocolVersion
-
-T = TypeVar("T")
 
 
 @strategy(share=8, structured=True)
@@ -94,7 +90,7 @@ def order(draw: Draw, case_number: int) -> CaseMessages:
     return as_case(syn_ack(digest, delta, version) if kind < 9 else ack(delta, version))
 
 
-def _disturb(draw: Draw, items: list[T]) -> None:
+def _disturb[T](draw: Draw, items: list[T]) -> None:
     """Repeat, remove or swap items at random places."""
     index, other_index = draw.below(len(items)), draw.below(len(items))
     change = draw.below(4)

@@ -13,6 +13,7 @@ import socket
 import time
 from collections.abc import Iterator
 from ipaddress import ip_address
+from typing import cast
 
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.net.addresses import join_address
@@ -99,7 +100,7 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
 def free_addresses(address: Address) -> Iterator[Address]:
     """Yield other addresses on the same host, each with its own unused port. Raises TargetDownError if none is left."""
     for port in random.Random().sample(NODE_PORTS, len(NODE_PORTS)):  # unaffected by a test's random.seed()
-        candidate = (address[0], port, *address[2:])
+        candidate = cast(Address, (address[0], port, *address[2:]))
         if candidate != address and not _bind_error(candidate):
             yield candidate
     raise TargetDownError(f"can't bind ports {NODE_PORTS[0]}-{NODE_PORTS[-1]}: free one, or check that the IP is local")

@@ -14,14 +14,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeAlias
 
 from scapy_chitchat.wire.conditions import VERSION
 from scapy_chitchat.wireshark.model import specs
 from scapy_chitchat.wireshark.model.layers import Tables
 from scapy_chitchat.wireshark.model.shown import ShownField
 
-_Members: TypeAlias = dict[str, str | int | None]
+type _Members = dict[str, str | int | None]
 """The C expressions for the members of a struct, by name. Those that are None are left out, so C sets them to zero."""
 
 _DISPLAY_ARGUMENTS = {

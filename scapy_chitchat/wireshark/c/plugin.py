@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-FLAGS = ("-std=gnu11", "-O2", "-Wall", "-Wextra", "-fPIC", "-shared")
+FLAGS = ("-std=gnu23", "-O2", "-Wall", "-Wextra", "-fPIC", "-shared")
 """The compiler options."""
 
 LIBRARIES = {"wireshark": "libwireshark-dev", "glib-2.0": "libglib2.0-dev", "libzstd": "libzstd-dev"}

@@ -11,7 +11,6 @@ import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from string import Template
-from typing import TypeAlias
 
 from scapy.packet import Packet
 
@@ -22,7 +21,7 @@ from scapy_chitchat.wireshark.model.layers import Tables
 from scapy_chitchat.wireshark.model.shown import ShownField
 from scapy_chitchat.wireshark.model.specs import Enumeration, ItemSpec, LayerSpec, ListField, Magic, Number, Stream
 
-Checks: TypeAlias = Mapping[type[Packet], Sequence[str]]
+type Checks = Mapping[type[Packet], Sequence[str]]
 """For each item that has a handwritten check, the variables to pass to it. scope.py explains their names."""
 
 _DISPLAY_ARGUMENTS = {

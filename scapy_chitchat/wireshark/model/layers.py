@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from string import Formatter
-from typing import TypeAlias
 
 from scapy.fields import AnyField
 from scapy.packet import Packet
@@ -25,7 +24,7 @@ from scapy_chitchat.wireshark.model.names import snake_case
 from scapy_chitchat.wireshark.model.shown import DATE_FIELDS, ExtraFields, ShownFields, item_label
 from scapy_chitchat.wireshark.model.structure import CannotDescribeError, Layer, Structure, has_tags, unwrap
 
-_Common: TypeAlias = tuple[str, str, specs.Condition | None]
+type _Common = tuple[str, str, specs.Condition | None]
 """The name, key and condition of a field, which are the first arguments of every field record."""
 
 

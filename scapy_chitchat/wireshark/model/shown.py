@@ -10,7 +10,7 @@ Wireshark needs to know every field before it reads the first packet. ``ShownFie
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from scapy.fields import FieldLenField
 
@@ -21,7 +21,7 @@ from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wireshark.model.names import label, snake_case, title
 from scapy_chitchat.wireshark.model.structure import CannotDescribeError, Layer, Structure, bare_fields
 
-ExtraFields: TypeAlias = Mapping[str, tuple[str, str, str]]
+type ExtraFields = Mapping[str, tuple[str, str, str]]
 """Fields that aren't in any layer. Maps each name to the field's Wireshark type, label and meaning."""
 
 COMMON_FIELDS: ExtraFields = {

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from scapy.packet import Packet
 
@@ -96,7 +95,7 @@ class Address(ByteString):
     """An IP address. Its ``size_from`` field holds the IP version instead of a length."""
 
 
-ValueField: TypeAlias = Number | ByteString  # any field that isn't a list
+ValueField = Number | ByteString  # any field that isn't a list
 
 
 @dataclass(frozen=True)

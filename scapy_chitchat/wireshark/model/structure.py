@@ -7,7 +7,6 @@ A layer is either a *message* layer (the header or a body) or an *item* in a lis
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TypeAlias
 
 from scapy.fields import AnyField, ConditionalField, Emph, Field
 from scapy.packet import Packet
@@ -19,7 +18,7 @@ from scapy_chitchat.wire.lists import ItemsField
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wireshark.model.names import snake_case
 
-Layer: TypeAlias = type[WirePacket]
+type Layer = type[WirePacket]
 
 
 class CannotDescribeError(TypeError):

@@ -24,7 +24,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import cache, wraps
-from typing import Any, NoReturn, ParamSpec, TypeAlias
+from typing import Any, NoReturn
 
 from scapy.packet import Packet, Raw
 
@@ -48,7 +48,7 @@ MAX_PROBES = 5 * 256**MAX_KEY_SIZE
 MAX_EXACT_LENGTH_PROBES = 32 * 256
 """The limit for a function that needs both a key and the exact length, so that we'd have to try every combination."""
 
-Choice: TypeAlias = type[Packet] | None
+type Choice = type[Packet] | None
 """A layer, or None if the function raises an exception."""
 
 
@@ -67,11 +67,10 @@ class DispatchTable:
     """The table for messages that are shorter than that."""
 
 
-Dispatch: TypeAlias = DispatchTable | type[Packet]
-P = ParamSpec("P")
+type Dispatch = DispatchTable | type[Packet]
 
 
-def _cache_with_refusals(translate: Callable[P, Dispatch]) -> Callable[P, Dispatch]:
+def _cache_with_refusals[**P](translate: Callable[P, Dispatch]) -> Callable[P, Dispatch]:
     """Like ``functools.cache``, but also remembers an UnreadableError, which can take seconds to arrive at."""
 
     @cache

@@ -23,7 +23,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partialmethod
 from types import CodeType
-from typing import Any, TypeAlias
+from typing import Any
 
 from scapy.fields import FlagValue
 
@@ -35,7 +35,7 @@ MAX_CALLS = 300
 """The limit on paths through one function. It stops a loop over a Number, which would otherwise add paths forever."""
 
 
-Outcome: TypeAlias = Any
+type Outcome = Any
 """What a traced function returned (an int, a Number, a layer and so on), or a Conditional if it branched."""
 
 

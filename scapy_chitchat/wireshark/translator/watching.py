@@ -159,7 +159,7 @@ def _value_of(operand: _Operand, frame: FrameType) -> object:
             return _UNKNOWN
         try:
             value = getattr(value, name)
-        except (Exception, UnreadableError):  # if this escaped, Python would stop calling our hook
+        except Exception, UnreadableError:  # if this escaped, Python would stop calling our hook
             return _UNKNOWN
     return _UNKNOWN if _is_stand_in(value) else value
 
@@ -177,7 +177,7 @@ def _identity_checks(code: CodeType) -> list[tuple[int | None, list[_Operand]]]:
         if step.is_jump_target:
             operands = []
         if step.opname.startswith(("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_GLOBAL", "LOAD_FAST", "LOAD_DEREF")):
-            operands += [_Operand(step._replace(argval=name), []) for name in names]  # Python 3.13 loads two at once
+            operands += [_Operand(step._replace(argval=name), []) for name in names]  # one step can load two variables
         elif step.opname == "LOAD_ATTR" and operands:
             operands[-1].attributes.append(step.argval)
         elif step.opname == "IS_OP":

@@ -10,7 +10,6 @@ import tracemalloc
 import zlib
 from functools import partial
 
-import lz4.frame
 import pytest
 import zstandard
 
@@ -20,11 +19,16 @@ from scapy_chitchat.capture.files.sources import MAX_COMPRESSION_LAYERS
 from tests.support.capture_files import START_SECONDS, pcap_bytes, pcap_header
 from tests.support.small_captures import SlowPipe, frames_and_error, frames_in
 
+
+def compress_with_lz4(data):
+    return pytest.importorskip("lz4.frame").compress(data)
+
+
 COMPRESSORS = {
     "gzip": partial(gzip.compress, compresslevel=1),
     "zstd": zstandard.compress,
     "xz": partial(lzma.compress, preset=0),
-    "lz4": lz4.frame.compress,
+    "lz4": compress_with_lz4,
     "bzip2": partial(bz2.compress, compresslevel=1),
 }
 every_format = pytest.mark.parametrize("compress", COMPRESSORS.values(), ids=COMPRESSORS)
@@ -105,7 +109,7 @@ def test_compression_may_be_nested_up_to_max_compression_layers():
 
 
 def test_lz4_capture_without_the_lz4_package_says_what_to_install(monkeypatch):
-    compressed = lz4.frame.compress(CAPTURE)
+    compressed = compress_with_lz4(CAPTURE)
     monkeypatch.setitem(sys.modules, "lz4.frame", None)
     with pytest.raises(CaptureError, match=r"compressed with lz4: run .*pip install .*lz4"):
         frames_in(compressed)

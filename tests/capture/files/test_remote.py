@@ -8,7 +8,6 @@ import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
-import lz4.frame
 import pytest
 
 pytest.importorskip("fsspec")
@@ -131,9 +130,10 @@ def test_cause_of_describes_any_storage_error_in_one_line(error, cause):
 
 
 def test_remote_folder_includes_a_capture_whose_first_compressed_block_is_large(base_url, tmp_path):
+    lz4 = pytest.importorskip("lz4.frame")
     noise = [random.Random(seed).randbytes(50_000) + bytes(5000) for seed in range(40)]
     path = write_datagrams(tmp_path / "gossip.1.lz4", [SYN, *noise])
-    path.write_bytes(lz4.frame.compress(path.read_bytes(), block_size=lz4.frame.BLOCKSIZE_MAX4MB))
+    path.write_bytes(lz4.compress(path.read_bytes(), block_size=lz4.BLOCKSIZE_MAX4MB))
     assert expand([f"{base_url}/"]) == [f"{base_url}/gossip.1.lz4"]
 
 

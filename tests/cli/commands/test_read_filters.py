@@ -6,7 +6,7 @@ In ``short_capture``, node-0, node-1 and node-2 listen on port 7280 of 127.0.0.1
 
 import json
 from collections import Counter
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -91,7 +91,7 @@ def test_since_and_until_are_inclusive(all_messages, short_capture, form):
     def time_of(message):
         return {
             "epoch seconds": message["time"],
-            "date": datetime.fromtimestamp(float(message["time"]), timezone.utc).isoformat(),
+            "date": datetime.fromtimestamp(float(message["time"]), UTC).isoformat(),
             "offset": f"+{message['time'] - all_messages[0]['time']}",
         }[form]
 

@@ -2,7 +2,7 @@
 """Tests for the ``state`` command, run on captures. test_state_tables.py covers the details of its tables."""
 
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -79,7 +79,7 @@ def test_state_filters_keep_only_matching_nodes_keys_and_observers(state, short_
 
 def test_state_at_accepts_offset_epoch_date_and_time_of_day(state, short_capture):
     epoch_seconds = next(read_messages(short_capture)).time + Decimal("0.3")
-    date = datetime.fromtimestamp(float(epoch_seconds), timezone.utc)
+    date = datetime.fromtimestamp(float(epoch_seconds), UTC)
 
     (expected,) = json_output_of("state", "--at", "+0.3", short_capture)
     assert 0 < expected["messages"] < state["messages"]

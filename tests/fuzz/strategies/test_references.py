@@ -136,7 +136,9 @@ def test_unusual_name_never_becomes_a_host_if_the_node_is_named_after_its_addres
     node = ChitchatId(node_id, 1, "127.0.0.1:7280")
     keys = {"url": f"http://{node_id}/api", "grpc": "127.0.0.1:7281"}
     members = MemberFactory(node, []).members(keys, life_deviations(node, keys))
-    assert [member.keys for member in members if any(map(has_other_host, member.keys, member.keys.values()))] == []
+    assert [
+        member.keys for member in members if any(map(has_other_host, member.keys, member.keys.values(), strict=True))
+    ] == []
 
 
 def test_replay_on_a_renamed_node_leaves_keys_that_merely_contain_its_name_alone(clock):

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Annotated
 
 from scapy_chitchat.capture import CaptureError, read_messages
-from scapy_chitchat.cli.commands.fuzz.options import Arguments, with_own_exit_code
+from scapy_chitchat.cli.commands.fuzz.options import with_own_exit_code
 from scapy_chitchat.cli.common import CommandFailed, NoTarget, WrongUsage, complain, convert_errors
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, To, target_address
@@ -37,7 +37,7 @@ scapy-chitchat itself.
 """The end of the help of all commands that test a node."""
 
 
-def with_node_exit_codes(run: Callable[Arguments, int]) -> Callable[Arguments, int]:
+def with_node_exit_codes[**Arguments](run: Callable[Arguments, int]) -> Callable[Arguments, int]:
     """Wrap a command like ``with_own_exit_code``, and also give a node that can't be tested its own exit code."""
 
     @wraps(run)
