@@ -31,8 +31,6 @@ NEWER_VERSIONS = VERSIONS[len(USUAL_VERSIONS) :]
 POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""
 
-"""The result of ``wanted``."""
-
 
 def syn(version: int, cluster_id: str, digest: Iterable[NodeDigest] = ()) -> bytes:
     """Encode a Syn, which asks a node for its digest and for the changes that ``digest`` is missing."""

@@ -6,8 +6,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-"""The statistics for one interval."""
-
 MAX_BINS = 240
 """The maximum number of bins in a series, and therefore of points on a curve."""
 

@@ -8,7 +8,8 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-FLAGS = ("-std=gnu23", "-O2", "-Wall", "-Wextra", "-fPIC", "-shared")
+# gnu2x is C23 too. Unlike gnu23, it is also known to the compiler that Debian 12 ships with its Wireshark.
+FLAGS = ("-std=gnu2x", "-O2", "-Wall", "-Wextra", "-fPIC", "-shared")
 """The compiler options."""
 
 LIBRARIES = {"wireshark": "libwireshark-dev", "glib-2.0": "libglib2.0-dev", "libzstd": "libzstd-dev"}

@@ -34,9 +34,9 @@ def build(
 
 COMMAND = Command(
     build,
-    more="""You need a C23 compiler, pkg-config, and the Wireshark, GLib and zstd headers (apt-get install gcc
-pkg-config libwireshark-dev libglib2.0-dev libzstd-dev). The plugin only works with the minor version of Wireshark that
-it was built for. To build and install it in one step, run 'scapy-chitchat wireshark install --compiled'.""",
+    more="""You need a C compiler, pkg-config, and the Wireshark, GLib and zstd headers (apt-get install gcc pkg-config
+libwireshark-dev libglib2.0-dev libzstd-dev). The plugin only works with the minor version of Wireshark that it was
+built for. To build and install it in one step, run 'scapy-chitchat wireshark install --compiled'.""",
     examples=(
         "scapy-chitchat wireshark build -o chitchat.so",
         "scapy-chitchat wireshark build --source packet-chitchat.c",
