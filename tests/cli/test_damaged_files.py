@@ -168,7 +168,7 @@ def test_finding_with_any_value_is_either_rejected_or_usable(finding, key):
             assert_is_one_clear_line(str(error))
             continue
         for command in ("reproduce", "minimize"):
-            with patch("scapy_chitchat.cli.commands.fuzz.options.target_for", failing_target), virtual_time():
+            with patch("scapy_chitchat.cli.commands.fuzz.node_options.target_for", failing_target), virtual_time():
                 result = run("fuzz", command, "--to", "127.0.0.1:9", "--spawn", "node", "--check", "", finding)
             assert result.returncode in (1, 3), (text[-100:], result.stderr[-1000:])
             assert result.stdout or result.stderr, "it gave neither a result nor a reason"

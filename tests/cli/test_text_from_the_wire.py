@@ -161,7 +161,7 @@ def on_finding(command):
         messages = tuple(captured.data for captured in list(read_messages(capture))[:3])
         write_finding(sample_finding(messages, reproduced=1, tries=1, **texts), Path("finding"))
         refusal = run("fuzz", command, "finding").stderr  # shows the stored command
-        with patch("scapy_chitchat.cli.commands.fuzz.options.target_for", HostileTarget), virtual_time():
+        with patch("scapy_chitchat.cli.commands.fuzz.node_options.target_for", HostileTarget), virtual_time():
             output = printed("fuzz", command, "--spawn", "node", "--check", "", *options, "finding")
         assert "FORGED" in refusal
         assert output.strip()

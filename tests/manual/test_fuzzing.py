@@ -126,4 +126,5 @@ def test_the_debugger_stops_at_the_panic(shell):
             gdb.communicate("bt\nkill\nquit\n", timeout=30)
         finally:
             gdb.terminate()
-    assert re.search(r"(?s)hit Breakpoint 1.*#\d+ .* job_runner::", log.read_text()), log.read_text()
+    own_frame = r"#\d+ .* job_runner(\[\w+\])?::"  # gdb adds the crate's hash
+    assert re.search(f"(?s)hit Breakpoint 1.*{own_frame}", log.read_text()), log.read_text()

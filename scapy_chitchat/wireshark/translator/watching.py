@@ -22,6 +22,8 @@ from scapy_chitchat.wireshark.translator.log_lines import discarding_log_lines, 
 PATCH_LOCK = threading.RLock()
 """Held while built-in functions are replaced. Otherwise, one thread could "restore" another thread's replacement."""
 
+_CONSTANT_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
+
 _UNKNOWN = object()
 """The value of an operand that is a stand-in, or that could be one."""
 
@@ -83,10 +85,22 @@ def _is_about_a_short_slice(error: TypeError) -> bool:
     return str(error).startswith("ord() expected a character")
 
 
+def _instructions(code: CodeType) -> list[dis.Instruction]:
+    """Return a function's instructions, without any ``is`` that isn't in its source.
+
+    Python compiles ``all(x for x in items)`` to a loop, after an ``is`` that checks for the built-in ``all``.
+    """
+    kept: list[dis.Instruction] = []
+    for step in dis.get_instructions(code):
+        if [last.opname for last in (*kept[-2:], step)] != ["COPY", "LOAD_COMMON_CONSTANT", "IS_OP"]:
+            kept.append(step)
+    return kept
+
+
 @cache
 def checks_for_none(code: CodeType) -> bool:
     """Return whether a function contains ``is``. In a branch, ``is None`` compiles to a jump such as ``…_IF_NONE``."""
-    opnames = [instruction.opname for instruction in dis.get_instructions(code)]
+    opnames = [instruction.opname for instruction in _instructions(code)]
     return any(opname == "IS_OP" or opname.endswith("NONE") for opname in opnames)
 
 
@@ -150,7 +164,7 @@ def _value_of(operand: _Operand, frame: FrameType) -> object:
     load = operand.load
     if load.opname == "LOAD_GLOBAL":
         value = frame.f_globals.get(load.argval, frame.f_builtins.get(load.argval, _UNKNOWN))
-    elif load.opname in ("LOAD_CONST", "LOAD_SMALL_INT"):
+    elif load.opname in _CONSTANT_LOADS:
         value = load.argval
     else:
         value = frame.f_locals.get(load.argval, _UNKNOWN)
@@ -171,12 +185,12 @@ def _identity_checks(code: CodeType) -> list[tuple[int | None, list[_Operand]]]:
     checks = []
     operands: list[_Operand] = []  # the top of Python's stack, as far as we know it
     assigned: set[tuple[int | None, str]] = set()  # we look at variables before their line runs, so these are outdated
-    for step in dis.get_instructions(code):
+    for step in _instructions(code):
         line = lines[step.offset]
         names = step.argval if "FAST" in step.opname and isinstance(step.argval, tuple) else (step.argval,)
         if step.is_jump_target:
             operands = []
-        if step.opname.startswith(("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_GLOBAL", "LOAD_FAST", "LOAD_DEREF")):
+        if step.opname.startswith((*_CONSTANT_LOADS, "LOAD_GLOBAL", "LOAD_FAST", "LOAD_DEREF")):
             operands += [_Operand(step._replace(argval=name), []) for name in names]  # one step can load two variables
         elif step.opname == "LOAD_ATTR" and operands:
             operands[-1].attributes.append(step.argval)
