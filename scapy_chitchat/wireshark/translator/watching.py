@@ -92,7 +92,8 @@ def _instructions(code: CodeType) -> list[dis.Instruction]:
     """
     kept: list[dis.Instruction] = []
     for step in dis.get_instructions(code):
-        if [last.opname for last in (*kept[-2:], step)] != ["COPY", "LOAD_COMMON_CONSTANT", "IS_OP"]:
+        compares_constant = [last.opname for last in (*kept[-2:], step)] == ["COPY", "LOAD_COMMON_CONSTANT", "IS_OP"]
+        if not compares_constant or kept[-1].argrepr in ("True", "False", "None"):  # those come from ``case True``
             kept.append(step)
     return kept
 

@@ -28,3 +28,14 @@ def test_an_identity_check_next_to_a_generator_expression_is_noticed():
     assert checks_for_none(choose.__code__)
     with pytest.raises(UnreadableError, match="`is`"):
         layers_made_by(choose, is_payload=True)
+
+
+def test_a_match_against_true_is_an_identity_check():
+    def size(is_long):
+        match is_long:
+            case True:
+                return 4
+            case other:
+                return 2 + other
+
+    assert checks_for_none(size.__code__)
