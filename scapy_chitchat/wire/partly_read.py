@@ -5,7 +5,7 @@ A script that filters a list with ``isinstance`` also removes the NotDissected p
 like a whole message. So dissection notes what it couldn't read, and inside a frame, these rules apply:
 
 - If the frame only had a part of its datagram, the message has to keep its size, or it wouldn't fit the other parts.
-  The UDP checksum follows any edit that does.
+  In a first IP fragment, the UDP checksum follows any edit that does, so that the datagram can be reassembled.
 - If we stopped at one of our own limits, each list has to keep its NotDissected packet, which holds the rest.
 
 A message by itself is exempt, since that is how the user drops the rest on purpose.
@@ -20,7 +20,7 @@ from scapy.error import log_runtime
 from scapy.packet import Packet
 
 from scapy_chitchat.wire.elements import unread_in
-from scapy_chitchat.wire.errors import INCOMPLETE, UnbuildableError
+from scapy_chitchat.wire.errors import FIRST_FRAGMENT, INCOMPLETE, UnbuildableError
 from scapy_chitchat.wire.packet import NotDissected, WirePacket
 
 _CHECKSUM = Struct("!H")
@@ -34,7 +34,8 @@ def note_unread_parts(body: WirePacket, message: bytes, udp: Packet | None) -> N
     markers = _markers(body)
     if any(marker.code in INCOMPLETE for marker in markers.values()):
         error.required_size = len(message)
-        if udp is not None and (checksum := udp.fields.get("chksum")):
+        is_first_fragment = any(marker.code == FIRST_FRAGMENT for marker in markers.values())
+        if is_first_fragment and udp is not None and (checksum := udp.fields.get("chksum")):
             error.captured_sums = checksum, _word_sum(message)
     else:
         error.unread_parts = tuple(markers)
@@ -55,13 +56,15 @@ def check_nothing_is_lost(body: Packet, size: int) -> None:
 
 
 def with_updated_checksum(frame: bytes, body: Packet) -> bytes:
-    """Return a built frame whose UDP checksum allows for any edits of ``body``, if that was only partly captured.
+    """Return a built frame whose UDP checksum allows for any edits of ``body``, if that is in a first IP fragment.
 
     Scapy can't compute the checksum without the other fragments, but we can add the difference to it (RFC 1624).
     """
     error = body.trouble if isinstance(body, WirePacket) else None
     if error is None or error.captured_sums is None or error.required_size is None:
         return frame
+    if (body.firstlayer().wirelen or 0) > len(frame):
+        return frame  # the snap length has cut it, so nobody can reassemble it, and its headers stay as captured
     checksum, captured_sum = error.captured_sums
     end = len(frame) - len(body.build_padding())
     start = end - error.required_size

@@ -161,20 +161,16 @@ def test_values_that_the_user_has_set_stay_and_so_does_a_checksum_of_zero():
         assert (packet[IP].len, packet[IP].chksum, packet[UDP].chksum) == (77, 5, 0)
 
 
-def test_frame_with_joined_datagrams_keeps_its_headers():
-    data = bytes(IPV4 / GOSSIP / (bytes(syn_ack()) * 2))
-    frame = IP(data)
+@pytest.mark.parametrize(
+    "data",
+    [lambda: bytes(IPV4 / GOSSIP / syn_ack())[:-5], lambda: bytes(IPV4 / GOSSIP / (bytes(syn_ack()) * 2))],
+    ids=["truncated", "joined by Linux"],
+)
+def test_frame_that_is_not_exactly_one_datagram_keeps_its_headers(data):
+    frame = IP(data())
     frame.digest[0].heartbeat = 7
-    assert bytes(frame) != data
-    assert bytes(frame)[:28] == data[:28]
-
-
-def test_truncated_frame_gets_the_headers_that_the_whole_one_would_have():
-    data = bytes(IPV4 / GOSSIP / syn_ack())
-    whole, truncated = IP(data), IP(data[:-5])
-    for frame in (whole, truncated):
-        frame.digest[0].heartbeat = 7
-    assert bytes(truncated) == bytes(whole)[:-5]
+    assert bytes(frame) != data()
+    assert bytes(frame)[:28] == data()[:28]
 
 
 def test_message_that_only_the_session_finds_is_updated_too(tmp_path):

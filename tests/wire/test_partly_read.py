@@ -163,3 +163,12 @@ def test_random_edits_end_in_a_valid_capture_with_all_the_kept_keys_or_in_an_err
         checksum_status, complaints, payload = line.split("\t")
         assert (checksum_status, complaints) == ("1", "")
         assert {op.key: op.value for op in decode(bytes.fromhex(payload)).delta[1:]} == expected
+
+
+def test_first_fragment_that_the_snap_length_has_cut_keeps_its_checksum():
+    data = bytes(fragments()[0])
+    frame = Ether(data[:400])
+    frame.wirelen = len(data)
+    frame.digest[0].heartbeat = 7
+    assert bytes(frame) != data[:400]
+    assert Ether(bytes(frame))[UDP].chksum == Ether(data)[UDP].chksum
