@@ -41,8 +41,10 @@ download_kernel() (
 
 # virtme-ng mounts our files without a cache, which makes Python start ten times more slowly, so we mount them again.
 script="mkdir /run/cached && mount -t 9p -o ro,trans=virtio,version=9p2000.L,msize=512000,cache=loose cached /run/cached"
-python_home=$(realpath "$(python3 -c 'import sys; print(sys.base_prefix)')") # a link would lead back out of the cache
-for folder in /usr "$python_home" "$project"; do
+python_home=$(python3 -c 'import sys; print(sys.base_prefix)')
+folders=(/usr "$(realpath "$python_home")" "$project")
+[ ! -L "$python_home" ] || folders+=("$(dirname "$python_home")") # every import reads that link
+for folder in "${folders[@]}"; do
     script+=" && mount --bind /run/cached${folder@Q} ${folder@Q}"
 done
 script+=" && mount --bind ${kernel@Q}/lib/modules /lib/modules"
