@@ -5,17 +5,16 @@ Every pytest run loads this module. It is outside the package, because importing
 which only a test that uses the fixture should cause. Scapy imports it too, where pytest may be missing.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    import pytest
+lazy import pytest
 
+# pytest looks at every name in a plugin, which would resolve a lazy import of the package.
+if TYPE_CHECKING:
     from scapy_chitchat.testing.node import NodeUnderTest
 
 NAME = "chitchat_node"
@@ -46,8 +45,6 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the fixture, and the marker of the same name, which has the command that starts a test's node."""
-    import pytest
-
     config.addinivalue_line(
         "markers", f"{NAME}(command, check=None): the commands that start and check the fixture's node"
     )
@@ -72,7 +69,6 @@ def _restart_plugin() -> object:
     a value that is an existing path for a test path, and searches from there. No hook runs early enough to prevent
     that, so we start pytest again with the "=" added.
     """
-    import pytest
 
     class Restart:
         is_needed = False
@@ -119,8 +115,6 @@ def _with_paths_attached(arguments: Sequence[str]) -> list[str]:
 
 
 def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
-    import pytest
-
     from scapy_chitchat.fuzz.process import TargetDownError
     from scapy_chitchat.testing.node import NodeUnderTest
 

@@ -7,8 +7,6 @@ With a commit, this also compares each of those options, and none at all, with t
 ``replay -w --to`` applies the same checks.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Sequence

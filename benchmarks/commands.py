@@ -8,8 +8,6 @@ that begins in the same way. We only count the difference, which leaves out the 
 meeting each node for the first time.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory

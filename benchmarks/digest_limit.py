@@ -14,8 +14,6 @@ Sizes refer to the compressed digest if both the node and the Syn use protocol V
 the members have our address, so the node never contacts anyone else. It has no key-values to add to its responses.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import string

@@ -8,8 +8,6 @@ late, and orders its JSON fields differently after each restart. Time is simulat
 any machine. To measure another commit, copy this file and tests/support/model_applications.py into its checkout.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor

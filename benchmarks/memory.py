@@ -7,8 +7,6 @@ We make a long capture by repeating a short one, and pipe it into the command so
 table shows the time and the peak memory for a tenth of the messages, for half, and for all of them.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import struct

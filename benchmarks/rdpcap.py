@@ -7,8 +7,6 @@ Each run is a new process, and the two versions take turns. Only the call itself
 we compare the best run of each version. The exit code is 1 if a limit is exceeded. This needs Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import subprocess

@@ -6,8 +6,6 @@
 It shouldn't have to analyze all the files, so we report its CPU time relative to diagnosing just one of them.
 """
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from tempfile import TemporaryDirectory

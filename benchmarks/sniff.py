@@ -21,8 +21,6 @@ With --against, we hide the messages in a burst of other UDP traffic, and altern
 the working tree's. The exit code is 1 if ours misses a message, or needs over 1.1 times the CPU time.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

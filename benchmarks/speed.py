@@ -7,8 +7,6 @@ Each figure is the CPU time per message, from the fastest of several runs. Timin
 only compare figures that were printed together. Measuring the crate requires cargo, or an existing build of tests/peer.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tempfile

@@ -9,8 +9,6 @@ With --check, it also runs each dissector in tshark on sample messages, and comp
 decodes. The exit code is 1 if a field differs, or if a layer crashes the translator.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import logging

@@ -9,8 +9,6 @@ when printing every field, ``read -v``. The programs being compared run at the s
 background load affects them equally. "No analysis" means that ``chitchat.analyze_conversations`` is off.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

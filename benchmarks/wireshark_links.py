@@ -8,8 +8,6 @@ duplicate (the same bytes and addresses within 10 ms) doesn't count as wrong. Th
 as in Wireshark and ``tshark -2``, and for one pass.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections import Counter

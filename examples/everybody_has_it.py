@@ -7,8 +7,6 @@ This example checks that every node has version 7 of indexer-1's keys 10 seconds
 If any nodes are still behind at that point, the script prints their names and exits with code 1.
 """
 
-from __future__ import annotations
-
 import sys
 from decimal import Decimal
 

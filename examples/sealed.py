@@ -12,8 +12,6 @@ make an encrypted copy of a capture, and then diagnose the copy:
     scapy-chitchat diagnose --unwrap sealed:opened sealed.pcapng
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

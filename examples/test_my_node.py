@@ -10,8 +10,6 @@ You can also set ``chitchat_node`` in pytest's ini file, or mark a test with
 ``@pytest.mark.chitchat_node("my-node --listen {listen}")``.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, NodeDigest

@@ -5,8 +5,6 @@ A test is skipped if it needs something that this machine doesn't have. In CI, w
 skipped test counts as a failure.
 """
 
-from __future__ import annotations
-
 import gc
 import gzip
 import json
@@ -33,6 +31,9 @@ from tests.support.udp import UdpReceiver
 
 NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL, "has already been applied to this checkout", V2_EXISTS)
 """If the reason for a skip contains one of these, installing something wouldn't help, so CI allows the skip."""
+
+_NO_LZ4 = "could not import 'lz4.frame'"
+"""The README's test command leaves out lz4, which needs a compiler. CI runs those tests with the long ones instead."""
 
 _FORCE_COLOURS = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE")
 """These environment variables make typer or rich use colours even in a pipe."""
@@ -184,7 +185,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     """In CI, turn a skip into a failure, unless the missing thing can't be installed."""
     report = yield
     skipped = report.skipped and not hasattr(report, "wasxfail")
-    if skipped and os.environ.get("CI") and not any(text in str(report.longrepr) for text in NOT_INSTALLABLE):
+    is_allowed = any(text in str(report.longrepr) for text in (*NOT_INSTALLABLE, _NO_LZ4))
+    if skipped and os.environ.get("CI") and not is_allowed:
         report.outcome = "failed"
         report.longrepr = f"skipped in CI: {report.longrepr}"
     return report

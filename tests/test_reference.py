@@ -20,6 +20,7 @@ from tests.support.printed_json import printed_keys
 from tests.support.programs import needs_library
 from tools import reference
 from tools.reference import exit_codes, json_keys, json_samples, metrics, options
+lazy from scapy_chitchat.metrics.families import families
 
 
 def read_page(name):
@@ -137,8 +138,6 @@ def test_every_exit_code_is_documented():
 
 @needs_library("prometheus_client")
 def test_every_reason_label_of_the_metrics_is_documented():
-    from scapy_chitchat.metrics.families import families
-
     samples = [sample for family in families(Tally(), Counters(), dropped=0, now=0) for sample in family.samples]
     exported = {(sample.name, sample.labels["reason"]) for sample in samples if "reason" in sample.labels}
     assert exported == {(metric, reason) for metric, reasons in metrics.REASONS.items() for reason in reasons}

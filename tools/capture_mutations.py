@@ -10,8 +10,6 @@ sample of the files through tshark to confirm that the two behave alike.
 Files that fail the check are saved in the current folder, and make the exit code 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import struct
@@ -24,6 +22,7 @@ from contextlib import contextmanager
 from itertools import islice, product
 from pathlib import Path
 from typing import Literal, NamedTuple
+lazy import resource  # Windows doesn't have it, and the tests import this file there too
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
 from tests.support.capture_files import MICROSECOND_MAGIC, NANOSECOND_MAGIC
@@ -208,8 +207,6 @@ def tshark_agrees(path: Path, library_result: ReadResult) -> bool:
 @contextmanager
 def limited_memory() -> Iterator[None]:
     """Make the block raise MemoryError if it grows the process by more than MAX_EXTRA_MEMORY."""
-    import resource  # Windows doesn't have it, and the tests import this file there too
-
     size = int(Path("/proc/self/statm").read_text("utf-8").split()[0]) * resource.getpagesize()
     resource.setrlimit(resource.RLIMIT_AS, (size + MAX_EXTRA_MEMORY, resource.RLIM_INFINITY))
     try:

@@ -4,8 +4,6 @@
 Call ``checkout`` to get the folder with a copy, and then start Python with that folder's ``environment``.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

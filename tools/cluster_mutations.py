@@ -10,8 +10,6 @@ certain must match the capture's truth file, which records what the real nodes r
 The exit code is 1 if any run fails. To repeat that run, pass its number to ``--run``, with the same seed and folders.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

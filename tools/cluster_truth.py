@@ -21,8 +21,6 @@ The second table counts the differences by their reason. The exit code is 1 if a
 if the engine reports a contradiction.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

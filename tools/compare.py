@@ -11,8 +11,6 @@ Results are cached, so a version only runs again if it has changed. The cache do
 a library, so delete ~/.cache/scapy-chitchat afterward.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import gzip

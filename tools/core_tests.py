@@ -6,8 +6,6 @@
 The ``core`` extra doesn't include pytest-xdist, so each package gets a pytest process of its own instead.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

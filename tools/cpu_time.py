@@ -10,8 +10,6 @@ In a command, OUT is replaced with a temporary file, and NODE with the address o
 special commands, ``dissect`` and ``build``, which measure the Scapy layers.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import subprocess

@@ -6,8 +6,6 @@
 Run this whenever the command's output changes. A test fails if the text in the picture is out of date.
 """
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

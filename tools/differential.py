@@ -10,8 +10,6 @@ message again, our encoder must produce the same bytes. The exit code is 1 if th
 We skip inputs that are too large for a datagram, or that exceed our own limit on decompressed data.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -10,8 +10,6 @@ for you to inspect.
 With --wireshark, we also check that loading our dissector doesn't change how tshark shows the start of each capture.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

@@ -8,8 +8,6 @@ panicked, and how long it took to find each panic. The exit code is 1 if any fai
 scapy_chitchat/fuzz/failures/crate_bugs.py. The tool doesn't notice when a listed bug has been fixed.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import sys

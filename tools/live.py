@@ -8,8 +8,6 @@ large values. With an MTU of 1500, those messages are fragmented, so ``sniff`` h
 1 if it misses a message or can't decode one.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

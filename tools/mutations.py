@@ -8,14 +8,13 @@ than a DecodeError, or if the layers disagree with ``decode``. It also fails if 
 or if memory use grows by 200 MB over the whole run.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time
 from collections import Counter
 from itertools import islice
 from typing import Any
+lazy import resource  # Windows doesn't have it, and the tests import this file there too
 
 from msgspec import UNSET
 from scapy.packet import Packet
@@ -93,8 +92,6 @@ def assert_same_item(record: Any, packet: Packet) -> None:
 
 def run(count: int, seed: int, *, show_progress: bool = False) -> Counter[tuple[str, str]]:
     """Check ``count`` inputs, and return how often each pair of mutation strategy and outcome occurred."""
-    import resource  # Windows doesn't have it, and the tests import this file there too
-
     outcomes: Counter[tuple[str, str]] = Counter()
     kilobytes_before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     for index, (strategy, data) in enumerate(islice(Mutator(seed), count)):

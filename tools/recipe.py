@@ -11,8 +11,6 @@ skipped if the file already has its new lines. Any text before the first file te
 The recipe's name is added to tests/recipe/applied.txt, which turns off its tests so that you're free to adapt the code.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

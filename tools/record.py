@@ -12,8 +12,6 @@ Next to NAME.pcap, you get the *truth file* NAME.jsonl, which logs what was done
 (see tools/recording/recorder.py). If the scenario uses a tunnel, the traffic inside it is saved as NAME.inside.pcap.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

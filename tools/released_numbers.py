@@ -4,8 +4,6 @@
 This doesn't import the layers, because they can't be loaded once a name that they use is gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum
 

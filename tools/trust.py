@@ -15,8 +15,6 @@ clocks and rotated files, and on part of a capture. Each wrong result is printed
 makes the exit code 1. The stories and the judges are in tests/support/trust.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -6,8 +6,6 @@
 The tests use that file to compare our decoders with chitchat's on machines without Rust. Build tests/peer first.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

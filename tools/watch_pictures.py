@@ -6,8 +6,6 @@
 Run this whenever one of the screens changes. A test fails if the text in the pictures is out of date.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from textual.pilot import Pilot

@@ -11,8 +11,6 @@ With --compiled, we test the C plugin instead of the Lua dissector. It's built w
 invalid memory access or undefined behavior. They also add overhead, so we allow more memory and don't time messages.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

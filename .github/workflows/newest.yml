@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: python:3.14-bookworm
+      image: python:3.15-bookworm
       # The tests make network namespaces, and --init reaps the nodes that they kill.
       options: --privileged --init
     steps:

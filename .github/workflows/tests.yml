@@ -25,17 +25,16 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { stage: core, python: "3.14" }
-          - { stage: lint, python: "3.14" }
-          - { stage: package, python: "3.14" }
-          - { stage: newer, python: "3.15" }
-          - { stage: quick, python: "3.14", needs_rust: true }
-          - { stage: long, python: "3.14", needs_rust: true }
+          - { stage: core }
+          - { stage: lint }
+          - { stage: package }
+          - { stage: quick, needs_rust: true }
+          - { stage: long, needs_rust: true }
     # Newer Ubuntu releases may confine tshark with AppArmor, which also applies inside privileged containers.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: python:${{ matrix.python }}-bookworm
+      image: python:3.15-bookworm
       # The tests make network namespaces, and --init reaps the nodes that they kill.
       options: --privileged --init
     steps:
@@ -53,8 +52,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: macos-latest, python: "3.14" }
-          - { os: windows-latest, python: "3.14" }
+          - { os: macos-latest, python: "3.15" }
+          - { os: windows-latest, python: "3.15" }
           - { os: ubuntu-24.04, python: "3.x" } # the newest Python, and a user who isn't root
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30

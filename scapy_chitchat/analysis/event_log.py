@@ -9,8 +9,6 @@ A repeat of one of the REPEATING kinds is only counted, and a repeat of any othe
 never merged across the opposite verdict, because "dead, alive, dead" would then look as if the node ended up alive.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from operator import attrgetter
 from typing import NamedTuple
@@ -97,7 +95,7 @@ class Log:
 
     def _drop_oldest(self) -> None:
         _, oldest = self._entries.popitem(last=False)
-        for topic in {topic for event in oldest.events for topic in _topics(event)}:
+        for topic in {*_topics(event) for event in oldest.events}:
             if self._latest.get(topic) == oldest.number:
                 del self._latest[topic]
 

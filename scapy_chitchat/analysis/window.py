@@ -6,8 +6,6 @@ ReadingWindow    counted              counted    skipped
 ContextWindow    context              counted    context while keep_reading returns True, then skipped
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Matches a sender or receiver that the user specified by address, address and port, network or node_id."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from functools import lru_cache, partial

@@ -20,8 +20,6 @@ We never look ahead, so a file gives the same result as a live capture. The Wire
 (wireshark/lua/names.lua), and also identifies senders behind NAT, which we don't.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

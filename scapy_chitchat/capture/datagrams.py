@@ -12,8 +12,6 @@ which would give the same datagram for the common case too. It has three steps:
 Checksums aren't verified, because packets captured on the sending machine often don't have them yet.
 """
 
-from __future__ import annotations
-
 import marshal
 import struct
 from collections.abc import Iterable, Iterator

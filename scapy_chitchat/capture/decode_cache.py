@@ -4,8 +4,6 @@
 A node sends the same Syn to several peers in each round, and many Acks are identical.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

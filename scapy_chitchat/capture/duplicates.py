@@ -21,8 +21,6 @@ The project has three duplicate filters, because each works with different evide
   two, such as those captured at both ends of a slow link.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import NamedTuple
 from zlib import crc32

@@ -13,8 +13,6 @@ The UDP checksum shows what happened:
   captured on its sender has one of those too, but no node sends two messages in one datagram.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import islice
 

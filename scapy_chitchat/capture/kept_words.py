@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides what an anonymized capture keeps so that it gets the same diagnosis: words that no user has chosen."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Literal

@@ -4,8 +4,6 @@
 This step does the decoding and doesn't depend on other messages, so ``read --jobs`` can leave it to its workers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -13,8 +13,6 @@ Two things make this harder for a capture than for a kernel:
   completes, and be reported as a loss. So we remember the checksums of recently completed packets.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator
 from enum import Enum, auto

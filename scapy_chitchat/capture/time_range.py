@@ -4,8 +4,6 @@
 Resolving a time of day may open the capture files, to find out which days they cover.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from math import inf

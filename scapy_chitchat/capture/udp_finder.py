@@ -12,8 +12,6 @@ datagrams.py counts the frame as too short. It also counts TooDeep, which is rai
 header formats are in headers/, where an *opener* is a function that reads one kind of header and says what follows it.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple, Protocol
 

@@ -15,8 +15,6 @@ We do need the public classes of ``typer.core``, whose methods we override. If o
 simply never called. Put any other use under ``_if_possible``, and add the name to tests/cli/test_renamed_internals.py.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

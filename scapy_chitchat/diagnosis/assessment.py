@@ -5,8 +5,6 @@ A ``Problem`` only has one start and one end, however many nodes it covers. The 
 times, which analysis/conditions needs in order to show what happened to each member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

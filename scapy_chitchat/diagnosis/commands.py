@@ -6,8 +6,6 @@ says which nodes a ``Suggestion`` is about, and ``CommandWriter`` finds options 
 name if possible, or else by address. If neither works, it leaves out the option.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Define the facts that the rules work from: what the ``Cluster`` knows, and a summary of some of its events."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 from typing import NamedTuple
 

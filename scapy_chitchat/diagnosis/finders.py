@@ -8,8 +8,6 @@ have to keep track of the past, because log.py does that. tests/recipe/problem.d
 when a result is requested.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
@@ -40,7 +38,7 @@ _MANY_CHANGES = 100
 
 def find(facts: ClusterFacts) -> list[Episode]:
     """Run all the finders."""
-    return [episode for finder in FINDERS for episode in finder(facts)]
+    return [*finder(facts) for finder in FINDERS]
 
 
 def _if_current(episode: Episode, last: Event, facts: ClusterFacts, *, is_ongoing: bool = False) -> Iterator[Episode]:
@@ -76,13 +74,13 @@ def splits(facts: ClusterFacts) -> Iterator[Episode]:
         episode = Episode(
             kind="split",
             severity="problem",
-            nodes=sorted(name for side in split.sides for name in side),
+            nodes=sorted(*side for side in split.sides),
             since=split.since,
             until=split.until,
             from_start=split.from_start,
             last_found=facts.now,
             sides=split.sides,
-            subjects=[name for side in smaller for name in side],
+            subjects=[*side for side in smaller],
             others=largest if is_close else (),
             words=partial(wording.split, split),
         )

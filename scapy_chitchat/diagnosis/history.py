@@ -11,8 +11,6 @@ Digests go on listing a generation long after it has exited, so some of them end
 ``Lifetime.lived`` is false.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
@@ -118,7 +116,7 @@ class OutageHistory:
         self.roles = Roles(members)
         self.turnover = Turnover(generations_by_name.values(), self.roles)
 
-        outages = [outage for member in members for outage in self._absences(member)]
+        outages = [*self._absences(member) for member in members]
         cuts = [outage for outage in outages if outage.outcome == "heard-again"]
         cuts.sort(key=attrgetter("end"))
         for generations in generations_by_name.values():

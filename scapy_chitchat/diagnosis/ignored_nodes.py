@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Report nodes that keep sending while their peers ignore them (see cluster/inference/ignored_nodes.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

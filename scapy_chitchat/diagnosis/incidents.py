@@ -10,8 +10,6 @@ This takes three steps:
    20 s takes the total past 30 s and makes it a warning.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
@@ -86,7 +84,7 @@ def _most_important_first(episode: Episode) -> tuple[bool, int, int, int]:
 def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:
     spans = main.all_spans
     if len(episodes) > 1:
-        spans = union((span for episode in episodes for span in episode.all_spans), gap=SECOND)
+        spans = union((*episode.all_spans for episode in episodes), gap=SECOND)
     severity = _incident_severity(main, episodes, spans)
 
     is_ongoing = any(episode.until is None for episode in episodes)
@@ -244,7 +242,7 @@ class _NodeSets:
         # sets share nothing but that node, one of them must consist of that node alone.
         *rarer, commonest = sorted(nodes, key=lambda node: len(self._containing[node]))
         if rarer:
-            candidates = {other for node in rarer for other in self._containing[node]}
+            candidates = {*self._containing[node] for node in rarer}
             alone = frozenset([commonest])
             if alone in self._containing[commonest]:
                 candidates.add(alone)

@@ -16,8 +16,6 @@ are only blamed if the other side is at least twice as large. If all links fail 
 that are worse, the series is *widespread*, and every node counts as a hub.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -71,7 +69,7 @@ class Series(NamedTuple):
     @property
     def nodes(self) -> set[str]:
         """The nodes at both ends of the failing links."""
-        return {name for link in self.failed for name in link.ends}
+        return {*link.ends for link in self.failed}
 
     @property
     def directions(self) -> list[tuple[str, str]]:
@@ -81,7 +79,7 @@ class Series(NamedTuple):
     @property
     def failed_requests(self) -> list[Outcome]:
         """The failed requests on all the links."""
-        return [outcome for outcomes in self.failed.values() for outcome in outcomes]
+        return [*outcomes for outcomes in self.failed.values()]
 
     def is_over(self, now: int) -> bool:
         """Return whether its last failure was too long ago."""
@@ -96,7 +94,7 @@ class Series(NamedTuple):
         """
         if links is None:
             links = self.failed
-        requests = [outcome for link in links for outcome in self._requests_on(link)]
+        requests = [*self._requests_on(link) for link in links]
         if among:
             requests = list(filter(among, requests))
         return sum(map(has_failed, requests)) / max(1, len(requests))
@@ -301,12 +299,12 @@ def _group_by_hub(failing: list[Link], all_links: Iterable[Link]) -> list[_Group
 def _count_peers(links: Iterable[Link]) -> Counter[str]:
     """Count how many nodes each node is linked to, in either direction."""
     pairs = {link.ends for link in links}
-    return Counter(name for pair in pairs for name in pair)
+    return Counter(*pair for pair in pairs)
 
 
 def _add_to_site(sites: list[_Site], hub: str, links: list[Link]) -> None:
     """Add a hub and its failing links to the first site that it fits, or else to a new one."""
-    peers = {name for link in links for name in link.ends} - {hub}
+    peers = {*link.ends for link in links} - {hub}
     for site in sites:
         if site.fits(hub, peers):
             site.hubs.add(hub)

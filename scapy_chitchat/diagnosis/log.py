@@ -6,8 +6,6 @@ says so, and it is over when a poll no longer finds it. The exception is a link 
 needs strong evidence to report a link, but weaker evidence doesn't mean that the link has recovered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from heapq import nsmallest
 from itertools import pairwise
@@ -69,7 +67,7 @@ class EpisodeLog:
             may_be_older = earliest.may_be_older or _begins_with_capture(earliest, facts.reach)
             ongoing[key] = replace(episode, since=earliest.since, may_be_older=may_be_older, last_found=facts.now)
 
-        reported_links = {link for episode in ongoing.values() for link in episode.links}
+        reported_links = {*episode.links for episode in ongoing.values()}
         ended = []
         for key, previous in self._ongoing.items():
             if key in ongoing:
@@ -98,7 +96,7 @@ def _continued(episode: Episode, facts: ClusterFacts) -> Episode | None:
     if episode.failures is None:
         return None
     has_failed, patience = episode.failures
-    outcomes = [outcome for link in _links_of(episode, facts.reach) for outcome in link.outcomes]
+    outcomes = [*link.outcomes for link in _links_of(episode, facts.reach)]
     if all(outcome.response_time is None for outcome in outcomes):
         return None  # The finders never miss a total loss, so the record of these links must have been reset.
     times = sorted(

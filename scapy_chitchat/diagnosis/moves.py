@@ -17,8 +17,6 @@ A namesake may have been given a free address by chance, and it then rejects the
 owner. So only the seeds count, and they have to lead to the old cluster for each node.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter

@@ -5,8 +5,6 @@ A role is *vacant* while one of its services has no node. A missing pod leaves a
 pod with a higher number. Kubernetes removes the highest pods first, so a scale-down never leaves a hole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from scapy_chitchat.cluster.results.member_history import Lifetime

@@ -4,8 +4,6 @@
 The helpers that return optional sentences begin them with a space, so that the result can simply be appended.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import accumulate

@@ -32,8 +32,6 @@ turns them into one episode with a *kind*, which is what the user sees. There ar
 The severities are only proposals. ``Diagnosis._judge`` has the steps that can still change them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter
@@ -186,7 +184,7 @@ class OutageRules:
                 faults.append(exits)
         if not faults:
             return
-        outages = [outage for fault in faults for outage in fault.recovered + fault.down_again]
+        outages = [*fault.recovered + fault.down_again for fault in faults]
         severity: Severity = "problem" if any(fault.is_urgent for fault in faults) else "warning"
         episode = self._pool.claim_series(outages, words, kind=kind, severity=severity)
         yield replace(episode, until=None) if any(fault.is_ongoing for fault in faults) else episode

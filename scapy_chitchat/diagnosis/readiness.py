@@ -6,8 +6,6 @@ reach the metastore. So one outage often makes many nodes NOT_READY. ``not_ready
 and ``with_consequences`` later folds those into the outage, or else merges them with each other.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -193,7 +191,7 @@ def _is_caused_by(unready: Episode, outage: Episode) -> bool:
 
 def _absorb(outage: Episode, consequences: Sequence[Episode]) -> Episode:
     """Add its consequences to an outage. It is a problem while it lasts, and only ends when they have ended too."""
-    nodes = {node_id for episode in consequences for node_id in episode.nodes}
+    nodes = {*episode.nodes for episode in consequences}
     outage = replace(outage, not_ready=sorted(nodes), parts=[outage, *consequences])
     if outage.until is None:
         return replace(outage, severity="problem")
@@ -220,7 +218,7 @@ def _merge_overlapping(episodes: Sequence[Episode]) -> Iterator[Episode]:
         else:
             yield _merged(group)
     if gone:
-        spans = union(span for episode in gone for span in episode.all_spans)
+        spans = union(*episode.all_spans for episode in gone)
         yield replace(_merged(gone), spans=spans)
     if ongoing:
         yield _merged(ongoing)
@@ -253,7 +251,7 @@ def _merged(group: Sequence[Episode]) -> Episode:
         from_start=first.from_start,
         may_be_older=any(episode.from_start or episode.may_be_older for episode in group),
         needs_control_plane=any(episode.needs_control_plane for episode in group),
-        absent_control_planes=sorted({name for episode in group for name in episode.absent_control_planes}),
+        absent_control_planes=sorted({*episode.absent_control_planes for episode in group}),
         severity=worst(episode.severity for episode in group),
         nodes=sorted(lengths),
         parts=group,

@@ -9,8 +9,6 @@ nodes exited without shutting down cleanly.
     four or more unclean waves                          a crash loop, which can be urgent
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, MIN_REPEATS, is_likely_to_recur

@@ -11,8 +11,6 @@ can stand in for each other. A node's *role* is the first of these that the capt
 Failing that, its role is ``UNKNOWN``, and we assume that it might provide any service.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections import defaultdict

@@ -22,8 +22,6 @@ A leaver is *seen* if the capture shows it alive (``Lifetime.lived``). An *unsee
 it for hours could pass for its successor.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence

@@ -6,8 +6,6 @@ was shutting down. And an answer that was cut down to its first fragment looks l
 a fault, so this module explains why there is then no all-clear.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

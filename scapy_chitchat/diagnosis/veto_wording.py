@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Put the warnings from vetoes.py into words, in the same way as wording.py does for the finders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from statistics import median_low
 
@@ -29,7 +27,7 @@ def restarts(by_node: Amounts, episode: Episode) -> Words:
 
 def silences(by_node: Amounts, episode: Episode) -> Words:
     """Describe nodes that repeatedly went unheard for a few seconds."""
-    all_lengths = [length for lengths in by_node.values() for length in lengths]
+    all_lengths = [*lengths for lengths in by_node.values()]
     how_long = f"at least {duration(min(all_lengths))}" if episode.may_be_older else extent(all_lengths, duration)
     pattern = f"{_how_often(by_node)}, for {how_long} at a time"
     evidence = [
@@ -44,7 +42,7 @@ def silences(by_node: Amounts, episode: Episode) -> Words:
 
 def loss_bursts(by_node: Amounts, episode: Episode) -> Words:
     """Describe nodes that repeatedly lost many requests within seconds."""
-    sizes = extent([size for bursts in by_node.values() for size in bursts])
+    sizes = extent([*bursts for bursts in by_node.values()])
     text = (
         f"Requests to or from {names(episode.nodes)} went unanswered in bursts of {sizes}. "
         f"This happened {_how_often(by_node)}."

@@ -10,8 +10,6 @@ and nothing can overrule it. For each kind of *occurrence* and each node:
 3. Otherwise, if there are enough of them, add a new warning. Two of those silences are enough.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -263,7 +261,7 @@ def _loss_bursts(reach: Reach) -> Iterator[Occurrence]:
 
 def _losses_by_node(reach: Reach) -> dict[str, list[_Loss]]:
     """Return the lost requests, each filed under whichever of its two nodes has lost more."""
-    totals = Counter(node_id for _, *ends in reach.past.losses for node_id in ends)
+    totals = Counter(*ends for _, *ends in reach.past.losses)
     by_node: defaultdict[str, list[_Loss]] = defaultdict(list)
     for time, *ends in sorted(reach.past.losses):
         peer, node_id = sorted(ends, key=lambda name: (totals[name], name))

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds Arrow columns from the two things that Python can collect quickly: number arrays and deduplicated rows."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Hashable, Sequence
 

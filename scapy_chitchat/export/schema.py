@@ -5,8 +5,6 @@ The names match ``read --json`` and ``timeline --json``. As long as VERSION stay
 never change their name, type or meaning. If you add a column, calculate its values in partition.py.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, MessageType, one_of

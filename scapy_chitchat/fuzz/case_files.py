@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The outputs of ``fuzz generate``: cases as a capture, and as JSON. The same cases always give the same bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Searches a node's log for panics, and for the reason why it crashed or didn't start."""
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

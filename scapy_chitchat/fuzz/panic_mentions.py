@@ -5,8 +5,6 @@ Missing a real panic is worse than reporting a false one, so a mention that no r
 rules only mask single mentions, so a real panic is found even if its line also has a harmless one.
 """
 
-from __future__ import annotations
-
 import re
 
 _FLAGS = re.IGNORECASE | re.VERBOSE

@@ -9,8 +9,6 @@ left behind would keep the port, so there are three ways to catch every process:
 - If the fuzzer itself is killed, a watchdog process cleans up.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -121,7 +119,7 @@ class _Watchdog:
 class Process:
     """A running command. Stopping it also stops every process that it has started."""
 
-    def __init__(self, command: str, environment: Mapping[str, str] | None = None) -> None:
+    def __init__(self, command: str, environment: Mapping[str, str] = frozendict()) -> None:
         """Start the process, with additional environment variables. Raises TargetDownError if this is impossible."""
         try:
             words = shlex.split(command)
@@ -140,7 +138,7 @@ class Process:
                 stdout=self.log.file,
                 stderr=self.log.file,
                 start_new_session=True,
-                env={**os.environ, **(environment or {}), MARK: mark},
+                env={**os.environ, **environment, MARK: mark},
             )
         except OSError as error:
             self._watchdog.dismiss()
@@ -190,7 +188,7 @@ class Process:
     def sockets(self) -> set[int]:
         """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
         pids = (self.pid, *procfs.descendants(self.pid))
-        return {inode for pid in pids for inode in procfs.socket_inodes(pid)}
+        return {*procfs.socket_inodes(pid) for pid in pids}
 
     def terminate(self, seconds: float) -> None:
         """Send SIGTERM, which a wrapper can pass on to its node, and wait up to ``seconds`` for the process to exit."""

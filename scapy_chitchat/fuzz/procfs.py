@@ -4,8 +4,6 @@
 A process can exit at any moment, and macOS has no /proc at all, so every function treats a missing file as "nothing".
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress
@@ -42,7 +40,7 @@ def descendants(pid: int) -> list[int]:
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with suppress(OSError):
                 children += map(int, (thread / "children").read_text().split())
-    return children + [descendant for child in children for descendant in descendants(child)]
+    return children + [*descendants(child) for child in children]
 
 
 def usage(pid: int) -> Usage | None:

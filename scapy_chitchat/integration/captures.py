@@ -5,8 +5,6 @@ Scapy doesn't support zstd, xz, lz4, modified pcap or simple packet blocks, and 
 file's first section to all sections. This socket gives it the same frames that ``read_messages`` sees.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

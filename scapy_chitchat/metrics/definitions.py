@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The names, kinds, labels and meanings of all metrics, as Prometheus gets them."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 

@@ -5,8 +5,6 @@ Each request gets a thread, which waits for the message-reading thread to calcul
 Binding the address and serving it are separate steps, because we drop root privileges in between.
 """
 
-from __future__ import annotations
-
 import gzip
 import socket
 import socketserver

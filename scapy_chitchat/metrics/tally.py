@@ -6,8 +6,6 @@ forgets generations that are no longer mentioned, and starts again with an empty
 cluster could need. It also limits the length and the number of labels.
 """
 
-from __future__ import annotations
-
 import gc
 from bisect import bisect_left
 from collections import Counter

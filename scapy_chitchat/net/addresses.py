@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Converts IP addresses and ports between bytes and text, as nodes write it."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import socket

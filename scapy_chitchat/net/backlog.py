@@ -4,8 +4,6 @@
 On most Linux systems, ``net.core.rmem_max`` leaves a socket room for only a few large datagrams.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Reads from /proc how full the receive queues of this machine's UDP sockets are, and how many datagrams were lost."""
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 from typing import NamedTuple
@@ -55,7 +53,7 @@ def _listening(address: Address) -> list[_Socket]:
     if ":" not in host:
         mapped = bytes(10) + bytes((255, 255)) + address_bytes(host)
         places.add(f"{_hex(mapped)}:{port:04X}")
-    return [found for name in ("udp", "udp6") for found in _listed(Path("/proc/net") / name, places)]
+    return [*_listed(Path("/proc/net") / name, places) for name in ("udp", "udp6")]
 
 
 def _hex(raw: bytes) -> str:

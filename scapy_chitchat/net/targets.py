@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Converts targets such as ``HOST:PORT`` to socket addresses, and checks that these are on this machine."""
 
-from __future__ import annotations
-
 import re
 import socket
 from functools import lru_cache

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """UDP sockets for talking to one node."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

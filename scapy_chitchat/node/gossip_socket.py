@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A Scapy socket on top of an ordinary UDP socket. socket_requests.py helps its ``sr()`` to pair the responses."""
 
-from __future__ import annotations
-
 import socket
 import time
 from typing import Any, cast

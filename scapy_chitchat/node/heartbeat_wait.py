@@ -4,8 +4,6 @@
 A node only gossips with a few peers per round, so even a healthy member's heartbeat can stand still there for seconds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@ doesn't know, so we only list those in its latest digest, and those in the delta
 forgotten them yet: a node stops listing a dead member halfway through the grace period, and only forgets it at the end.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

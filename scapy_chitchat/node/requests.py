@@ -5,8 +5,6 @@ Gossip has no transaction IDs, so the caller has to decide whether a datagram is
 anything on the node except its own heartbeat.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Callable, Iterable

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The base of all records: immutable values that can be written as JSON."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -2,8 +2,6 @@
 # Generated from wire/layers.py by `python -m tools.regenerate`. Do not edit: change the layers, or tools/codec.
 """Reads and writes records quickly. Invalid bytes raise one of PARSE_ERRORS, and errors.py then says why."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import repeat
 from struct import Struct

@@ -6,8 +6,6 @@ So a 100-byte datagram with a long name and many operations could turn into giga
 the live budget apply to the growth too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter

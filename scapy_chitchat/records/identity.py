@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The identity of a run of a node."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 

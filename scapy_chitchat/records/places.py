@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the offsets of values in an encoded message or item, using the field descriptions in VALUES."""
 
-from __future__ import annotations
-
 from msgspec import structs
 
 from scapy_chitchat.records.base import Record

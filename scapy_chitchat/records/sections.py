@@ -4,8 +4,6 @@
 A *section* is a Node operation and the operations that follow it, up to the next one. They all apply to that node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from typing import Any, cast, get_args

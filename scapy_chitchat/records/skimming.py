@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds out more about a message that ``decode`` gave up on because of a compressed block, or because of its size."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 from typing import Any, NamedTuple
@@ -14,7 +12,7 @@ from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
 from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
 from scapy_chitchat.wire.items import PARSE_ERRORS, StuckError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
-from scapy_chitchat.wire.stream import DISPUTED_ERROR, UnpackerMissing, UnpackError, decompress_block
+from scapy_chitchat.wire.stream import DISPUTED_ERROR, UnpackerMissing, UnpackError, decompress_leniently
 
 _ORDER_ERRORS_OF_ALL_RELEASES = frozenset({"no-node", "duplicate-node"})
 """The finding codes for a misplaced operation that every release rejects. chitchat 0.9 accepts ``version-order``."""
@@ -28,7 +26,7 @@ class SkimOutcome(Enum):
     UNKNOWN = auto()
     """A node might read items in it that we can't."""
     DISPUTED = auto()
-    """Our libzstd rejects one of its blocks, but other releases may accept it."""
+    """libzstd 1.5.7 and 1.6.0 both reject one of its blocks, but an older release might accept it."""
     INVALID = auto()
     """Every node drops the message because of it."""
 
@@ -169,4 +167,4 @@ def _complete_items(name: str, chunk: bytes, protocol: int) -> tuple[list[Any], 
 
 
 def _content(block: _RawBlock) -> bytes:
-    return decompress_block(block.data) if block.kind == BlockType.Compressed else block.data
+    return decompress_leniently(block.data) if block.kind == BlockType.Compressed else block.data

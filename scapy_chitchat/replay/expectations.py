@@ -7,8 +7,6 @@ arise when a user edits one copy of a key that the capture has several times: a 
 accepts for a version, and silently ignores the others.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Chooses the generation IDs that ``--new-generation`` gives to a node, over all the passes of a replay."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 
 from scapy_chitchat.wire.protocol import MAX_U64

@@ -5,8 +5,6 @@ We don't simply send the captured frames, because a message may have been rewrit
 the network card to fill in, and it may be too large for this interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scapy_chitchat.capture import Datagram

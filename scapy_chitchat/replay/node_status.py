@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Asks a node how it is doing after a replay, and returns the answer as plain data for summary.py to describe."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The timing of a replay: checks the user's settings, and calculates when each message is due."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from scapy_chitchat.util.arguments import check_number

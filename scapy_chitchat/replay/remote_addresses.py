@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the addresses that a node would read in a message, even in an invalid or huge one. gate.py has the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
@@ -15,7 +13,7 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import body_id_of, delta_of, digest_of, keys_of
 from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
-from scapy_chitchat.wire.stream import DISPUTED_ERROR, has_libzstd_of_nodes
+from scapy_chitchat.wire.stream import DISPUTED_ERROR
 
 LARGEST_DECODED = 1024 * 1024
 """We don't decode more bytes than this, because a hostile message would take us longer than it takes the node."""
@@ -96,7 +94,7 @@ def _undecoded_may_lead_elsewhere(data: bytes, error: DecodeError, reader_addres
     # The fuzzer makes deltas huge or corrupt on purpose, so look closer rather than holding all of those back.
     outcome, operations = streams["delta"]
     if outcome is SkimOutcome.DISPUTED:
-        return not has_libzstd_of_nodes()
+        return False
     if outcome is not SkimOutcome.READ:
         return True
     nodes = (id_of(op) for op in operations if type(op) is NodeOp)

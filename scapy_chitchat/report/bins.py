@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Keeps statistics in bounded memory, however long the capture is and however many names it contains."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

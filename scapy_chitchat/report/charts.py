@@ -8,8 +8,6 @@ that it is looking at.
 The page's size is bounded: bins.py limits the points on a curve, and the constants below limit everything else.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from functools import reduce

@@ -6,8 +6,6 @@ hashes of the scripts, forbids all else. Text from messages is escaped by jinja2
 data. plotly was chosen because it draws SVG and runs without ``unsafe-eval``, which Bokeh needs.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from dataclasses import dataclass, field
@@ -150,7 +148,7 @@ def _empty_charts(cluster_charts: Charts) -> set[str]:
 
 
 def _unknown(state: ClusterState) -> str:
-    replicas = [replica for observer in state.observers for replica in observer.replicas]
+    replicas = [*observer.replicas for observer in state.observers]
     incomplete = sum(bool(replica.unknown_versions) for replica in replicas)
     total = counted(len(replicas), "replica")
     return f"{incomplete:,} of {total} may have keys or values that the capture does not show"

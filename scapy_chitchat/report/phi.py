@@ -10,8 +10,6 @@ MAX_PAIRS, a new pair only gets a curve if:
   an observer can gain another when the membership changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from scapy_chitchat.cluster import Glance

@@ -5,8 +5,6 @@ The engine stops waiting for a node as soon as any peer considers it dead. So a 
 reached only one side of a partition, and the page must not say that it reached all nodes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass

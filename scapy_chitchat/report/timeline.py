@@ -5,8 +5,6 @@ analysis/conditions decides what each member's condition was. This module only c
 *looks*. A look is the name of a colour in page.css, and has an entry in the legend.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from typing import Literal, NamedTuple
@@ -280,7 +278,7 @@ def _length(nanoseconds: int) -> str:
 
 def _legend(histories: list[_VisibleHistory], min_length: int) -> Iterator[LegendEntry]:
     """Yield an entry for each look and kind of restart in the chart. Calm bars under ``min_length`` are invisible."""
-    stretches = [stretch for history in histories for stretch in history.stretches]
+    stretches = [*history.stretches for history in histories]
     statuses = {status for since, until, status in stretches if status.is_trouble or until - since >= min_length}
     for look, meaning in _MEANINGS.items():
         labels = sorted({status.label for status in statuses if look_of(status) == look})
@@ -289,7 +287,7 @@ def _legend(histories: list[_VisibleHistory], min_length: int) -> Iterator[Legen
         if labels:
             yield LegendEntry(look, " / ".join(labels), meaning)
 
-    restarts = [restart for history in histories for restart in history.restarts]
+    restarts = [*history.restarts for history in histories]
     if any(restart.is_trouble for restart in restarts):
         yield LegendEntry("bad-restart", "restart", "slow or repeated")
     if not all(restart.is_trouble for restart in restarts):

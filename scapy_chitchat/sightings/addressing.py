@@ -12,8 +12,6 @@ digest rules out some candidates, until only B is left. From then on, A's traffi
 with B. Another client may reach another node there, so translations are kept per client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
 

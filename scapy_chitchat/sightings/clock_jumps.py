@@ -9,8 +9,6 @@ When the timestamps jump back, a lower heartbeat means that the frames really ar
 that the clock was set back.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.sightings.clocks import Clocks
 from scapy_chitchat.sightings.endpoints import SYN, Sighting
 from scapy_chitchat.util.units import MILLISECOND, SECOND

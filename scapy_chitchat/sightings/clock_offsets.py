@@ -15,8 +15,6 @@ datagrams after the step.
 Everything here uses the captures' own, uncorrected timestamps.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from statistics import median

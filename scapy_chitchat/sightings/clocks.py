@@ -6,8 +6,6 @@ clock, normally that of the first capture. If b.pcap is 40 ms ahead of a.pcap, a
 ``Clocks.ahead`` has 40 ms for b.pcap and 30 ms for c.pcap.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import inf

@@ -5,8 +5,6 @@ A digest has one entry per generation (one run of a node), but doesn't say which
 entry that advertises the packet's address. After a restart there may be several, and behind NAT there is none.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.records.growth import full_size
 from scapy_chitchat.records.outlines import Digest, heartbeat_of, outline

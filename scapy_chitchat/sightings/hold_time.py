@@ -15,8 +15,6 @@ The *spread* is the largest offset between any two clocks. After a warm-up, a pe
 three rows. A live source is expected to be a single capture. If a second one does appear, both are treated like files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from scapy_chitchat.sightings.clocks import Clocks

@@ -19,8 +19,6 @@ time, so that it doesn't come after the message that was waiting for it. ``sent_
 the output. The rules decide what to move by ``Sighting.time``, which isn't moved.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.sightings.clocks import Clocks
 from scapy_chitchat.sightings.copies import Copies

@@ -9,8 +9,6 @@ from another host. Messages arrive merged by time, so we only find out that the 
 more from it. Until then, the messages wait in a queue.
 """
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Sequence

@@ -14,8 +14,6 @@ The campaign records a failure as a finding, which ``assert_survives`` reports a
 AssertionError straight away. Either way, the test is left with a running node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from copy import copy

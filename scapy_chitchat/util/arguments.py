@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks the arguments of the library's functions. Each error names the argument."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 from numbers import Integral

@@ -7,8 +7,6 @@ stop early instead uses ``only_printing`` or ``on_closed_output``.
 Standard error is where failures are reported, so its own failures, such as a full disk, are ignored.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Recognizes the names that Kubernetes gives to the pods of a Deployment, which change whenever a pod is replaced."""
 
-from __future__ import annotations
-
 import re
 
 RANDOM_CHARACTERS = "bcdfghjklmnpqrstvwxz2456789"

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds Wireshark's programs and tcpdump, which installers do not always put on PATH."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -6,8 +6,6 @@ matches nothing more, its input is silent, or it only prints at the end. So a th
 signal to wake the main thread, which may be blocked in a read.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 import threading

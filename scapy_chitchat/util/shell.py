@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes command lines that users can copy into their system's shell."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

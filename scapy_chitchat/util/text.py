@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Makes text from messages safe and short enough for a terminal, matches patterns, and reads durations."""
 
-from __future__ import annotations
-
 import codecs
 import json
 import re

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Remembers roughly when something happened, in bounded memory."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 _MAX_SECONDS = 20_000

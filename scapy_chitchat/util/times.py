@@ -5,8 +5,6 @@ A typed time is a ``Moment``. Some forms, such as ``+10m`` or ``15:04``, only ge
 is the job of capture/time_range.py. ``Clock`` goes the other way, from time to text.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

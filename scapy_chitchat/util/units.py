@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Units of time, in nanoseconds."""
 
-from __future__ import annotations
-
 MICROSECOND = 10**3
 """The nanoseconds in a microsecond."""
 MILLISECOND = 10**6

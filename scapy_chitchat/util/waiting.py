@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Waits for sockets and pipes, or checks on them, in any thread, and however many files the process has open."""
 
-from __future__ import annotations
-
 import select
 
 

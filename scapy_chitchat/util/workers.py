@@ -6,8 +6,6 @@ call the same worker several times, and wait for other tasks in between. A worke
 can't outlive this process. That is why we don't use ProcessPoolExecutor, whose workers survive a killed parent.
 """
 
-from __future__ import annotations
-
 import pickle
 import sys
 from collections import deque

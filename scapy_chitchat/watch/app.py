@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The application: it starts on the overview, moves between the screens, and quits."""
 
-from __future__ import annotations
-
 import asyncio
 
 from textual.binding import Binding

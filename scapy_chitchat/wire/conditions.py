@@ -4,8 +4,6 @@
 Conditions are objects instead of Scapy's usual lambdas, so that the code generators can read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the keys in a message, and the member that each of them belongs to."""
 
-from __future__ import annotations
-
 from scapy.packet import Packet
 
 from scapy_chitchat.wire.conditions import ABSENT

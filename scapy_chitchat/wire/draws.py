@@ -5,8 +5,6 @@ A draw of a packet, ``next(iter(packet))``, is a copy in which each random value
 that for the fields of each layer, but does not look into lists such as a digest, a delta or blocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The errors for messages that cannot be dissected and for packets that cannot be built."""
 
-from __future__ import annotations
-
 import struct
 
 ENCODING_ERRORS = (ValueError, TypeError, AttributeError, struct.error)

@@ -2,8 +2,6 @@
 # Generated from wire/layers.py by `python -m tools.regenerate`. Do not edit: change the layers, or tools/codec.
 """Reads and writes the items of digests and deltas as packets, quickly, if they are as a node sends them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import repeat
 from struct import Struct

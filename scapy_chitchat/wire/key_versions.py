@@ -5,8 +5,6 @@ An unset version is one more than the version of the operation before it, which 
 ``from_version_excluded``. Like a length, it stays None in the packet, so it follows later edits to the delta.
 """
 
-from __future__ import annotations
-
 from numbers import Integral
 from typing import Any
 

@@ -8,8 +8,6 @@ The finder runs while its thread holds the import lock of Scapy's UDP module. It
 imports that module, or it would deadlock with another thread.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from importlib import import_module

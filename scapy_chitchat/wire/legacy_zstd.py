@@ -8,8 +8,6 @@ A frame is a header and a series of blocks. Each block starts with three big-end
 type and whose low 19 bits are its size.
 """
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum
 from typing import NamedTuple

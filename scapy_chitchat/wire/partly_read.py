@@ -11,8 +11,6 @@ like a whole message. So dissection notes what it couldn't read, and inside a fr
 A message by itself is exempt, since that is how the user drops the rest on purpose.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from struct import Struct
 

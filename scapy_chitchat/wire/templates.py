@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Expands the lists, ranges and subnets in a message's items into several messages, as Scapy does for other fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from types import GeneratorType
 from typing import Any
@@ -48,7 +46,7 @@ def _fields_with_several_values(body: Packet) -> list[tuple[Packet, str]]:
     """Return the item and the name of each such field, starting with the one that Scapy would vary most slowly."""
     found = []
     lists = [body.fields.get(field.name) for field in body.packetfields]
-    for item in (item for items in lists if isinstance(items, list) for item in items):
+    for item in (*items for items in lists if isinstance(items, list)):
         while isinstance(item, Packet) and item is not NO_PAYLOAD:
             if not item.explicit:  # an explicit item was dissected or drawn, and hasn't been edited since
                 found += [(item, name) for name in reversed(_names_with_several_values(item))]

@@ -8,8 +8,6 @@ Wireshark 4 only knows ``colorfilters``. Wireshark 5 ships its standard rules as
 falls back to a profile's ``colorfilters`` if the profile doesn't have the new file (epan/color_filters.c).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

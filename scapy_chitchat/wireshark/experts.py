@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The expert items of the dissectors: the findings of the decoder, and those that only Wireshark has."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Useful display filters and colours: for the documentation and the profile."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from scapy_chitchat.wire.protocol import MessageType

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Write a dissector in Lua for any other layer: one of the user's, or one of Scapy's."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import re

@@ -6,8 +6,6 @@ user's changes into it. The first line of each file therefore has a checksum, so
 changed file without ``--force``.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import zlib

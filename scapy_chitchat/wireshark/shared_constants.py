@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The limits and strings that the Lua and C dissectors share. dissector.py passes them to both."""
 
-from __future__ import annotations
-
 from scapy_chitchat.wireshark.lua.source import LuaValue
 
 LIMITS: dict[str, LuaValue] = {

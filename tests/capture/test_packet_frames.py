@@ -245,8 +245,7 @@ def test_inner_layer_has_the_time_of_its_frame(frame, clone):
     assert time_of(clone(frame)[IP]) == FRAME_TIME
 
 
-def test_inner_layer_that_still_has_the_time_of_its_dissection_has_the_time_of_its_frame(frame):
-    """Before Scapy 2.8, dissection gives every layer the current time."""
+def test_inner_layer_that_still_has_the_time_of_its_creation_has_the_time_of_its_frame(frame):
     now = time.time()
     for layer in frame[IP].iterpayloads():
         layer.time = now

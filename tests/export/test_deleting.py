@@ -73,7 +73,8 @@ def test_write_error_in_an_empty_folder_does_not_warn_about_old_tables(scheme, t
 
 
 def test_nothing_is_deleted_if_the_scheduler_cannot_be_reached(tmp_path, monkeypatch):
-    monkeypatch.setattr(dask, "dask", Mock(side_effect=dask.NoCluster("no scheduler")))
+    unreachable = Mock(side_effect=dask.NoCluster("no scheduler"))
+    monkeypatch.setattr("scapy_chitchat.cli.commands.export_distributed.dask", unreachable)
     old_table = add_old_table(tmp_path)
     result = run("export", CAPTURE, "-o", tmp_path, "--force", "--scheduler", "local")
     assert result.stderr == "scapy-chitchat: no scheduler\n"

@@ -5,7 +5,6 @@ The sockets and the kernel's counters are mocks, so these tests don't need root.
 """
 
 import socket
-import sys
 from ctypes import Structure, c_uint
 from unittest.mock import Mock, sentinel
 
@@ -232,6 +231,7 @@ def test_libpcap_drops_returns_ps_drop_or_zero_on_error(monkeypatch, return_code
     class PcapStat(Structure):
         _fields_ = [("ps_drop", c_uint)]
 
-    libpcap = Mock(pcap_stat=lambda: PcapStat(ps_drop=7), pcap_stats=lambda *_: return_code)
-    monkeypatch.setitem(sys.modules, "scapy.libs.winpcapy", libpcap)
+    # setattr would resolve the lazy imports, which fails without libpcap.
+    monkeypatch.setitem(vars(buffers), "pcap_stat", lambda: PcapStat(ps_drop=7))
+    monkeypatch.setitem(vars(buffers), "pcap_stats", lambda *_: return_code)
     assert buffers.libpcap_drops(Mock()) == expected

@@ -8,8 +8,6 @@ comes right after the comment ``<!-- not run: REASON -->``. The output lines may
 page matches any text. Numbers may differ too, unless the command only reads a sample capture.
 """
 
-from __future__ import annotations
-
 import doctest
 import os
 import re

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that everything that sends datagrams retries after ENOBUFS, which is how macOS reports a full send queue."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from contextlib import closing

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for each branch of the host patterns, and for the cheap signs that decide whether the patterns run at all."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

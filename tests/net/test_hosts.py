@@ -5,8 +5,6 @@ A node's application may connect to the hosts in a value, so the fuzzer and repl
 Whether something counts as a host can depend on its key, or on its field name if it's inside a JSON value.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -8,8 +8,6 @@ The nodes only gossip when we tell them to, so a seed always gives the same resu
 from lease_trials.py, in which time passes.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

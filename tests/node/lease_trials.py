@@ -5,8 +5,6 @@ A *lease* is a key with the status ``DeleteAfterTtl``. One that has expired must
 key must neither renew a lease nor hide a large member's keys. edit_trials.py runs these scripts.
 """
 
-from __future__ import annotations
-
 import random
 import socket
 from contextlib import ExitStack

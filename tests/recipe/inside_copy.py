@@ -18,6 +18,9 @@ from scapy_chitchat.records import classes as records
 from scapy_chitchat.records.sections import delta_of
 from tests.support.capture_files import pcap_header, pcap_record_at, udp_packet
 from tests.support.udp import UdpReceiver
+lazy from scapy_chitchat.fuzz.findings.reducer import Reducer
+lazy from tests.support.model_applications import KEYS, Application, Bug, campaign_findings, virtual_time
+lazy from tests.support.watching import pause_at, running_watch, table_widget  # Textual is slow to import
 
 # --- rewriting a capture so that it uses a new feature ---
 #
@@ -155,7 +158,6 @@ def column_meaning(table, name):
 
 def members_in_watch(capture):
     """Return the node IDs that ``watch`` lists five seconds into a capture."""
-    from tests.support.watching import pause_at, running_watch, table_widget  # Textual is slow to import
 
     async def read_table():
         async with running_watch(capture) as pilot:
@@ -177,7 +179,6 @@ def fuzzed_syn_acks(version, count):
 
 def reduce_while_it_has_a_section(data):
     """Return what the fuzzer reduces a message to, if any message of its version with a section makes the node fail."""
-    from scapy_chitchat.fuzz.findings.reducer import Reducer
 
     def fails(messages):
         with contextlib.suppress(DecodeError):
@@ -236,7 +237,6 @@ def versions_asked_before_verifying():
 
 def fuzz_application_that_hangs_on_a_stale_return():
     """Fuzz a model application that hangs when a member comes back after its next generation has died."""
-    from tests.support.model_applications import KEYS, Application, Bug, campaign_findings, virtual_time
 
     class StaleReturn(Bug):
         def is_triggered(self, before, now, ever, time):

@@ -22,8 +22,8 @@ def codes_for(node_error):
 
 
 def test_installed_libzstd_is_a_version_that_we_have_compared_with_nodes():
-    """Nodes have 1.5.7 or 1.6.0, which only differ on crafted blocks. Older versions compress to other bytes."""
-    assert zstandard.ZSTD_VERSION in {(1, 5, 7), (1, 6, 0)}
+    """The address guard only knows how this one differs from 1.5.7, which nodes may have too."""
+    assert zstandard.ZSTD_VERSION == (1, 6, 0)
 
 
 def test_messages_that_a_node_accepted_decode_to_the_same_values(verdicts):

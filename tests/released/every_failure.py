@@ -4,8 +4,6 @@
 Running this file writes the samples in ``failures/``, using whichever scapy_chitchat is on the path.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

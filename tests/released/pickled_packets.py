@@ -4,8 +4,6 @@
 Running this file writes the samples to the folder that you pass, using whichever scapy_chitchat is on the path.
 """
 
-from __future__ import annotations
-
 import json
 import pickle
 import random

@@ -357,10 +357,8 @@ def test_case_with_an_unreadable_digest_is_held_back():
     assert gate.names_elsewhere(bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=[CORRUPT_BLOCK, Block(type=0)])))
 
 
-@pytest.mark.parametrize("has_libzstd_of_nodes", [False, True])
-def test_corrupt_delta_is_only_sent_if_we_decompress_as_nodes_do(monkeypatch, has_libzstd_of_nodes):
-    monkeypatch.setattr(remote_addresses, "has_libzstd_of_nodes", lambda: has_libzstd_of_nodes)
-    assert gate.names_elsewhere(ack_of_blocks(CORRUPT_BLOCK)) is not has_libzstd_of_nodes
+def test_corrupt_delta_is_sent():
+    assert not gate.names_elsewhere(ack_of_blocks(CORRUPT_BLOCK))
 
 
 @pytest.mark.parametrize("limit", [1, 100, 1000])

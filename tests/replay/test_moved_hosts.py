@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests for how ``--to-loopback`` and ``--map-addr`` replace the hosts in keys and values."""
 
-from __future__ import annotations
-
 import pytest
 
 from scapy_chitchat import AckRecord, KeyValueOpRecord, NodeOpRecord, decode, encode

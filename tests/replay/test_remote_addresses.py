@@ -21,7 +21,6 @@ from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SetMa
 from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere
 from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED
-from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
 from tests.support.peers import Oracle
@@ -265,16 +264,24 @@ def test_fuzzer_sends_a_full_datagram_of_harmless_bombs():
     assert not names_elsewhere(ack(compress(section(LOCAL)), *bomb(block_count=2000)))
 
 
-@pytest.mark.parametrize(("libzstd", "is_held_back"), [((1, 5, 7), False), ((1, 6, 0), True)], ids=["1.5.7", "1.6.0"])
-def test_fuzzer_only_sends_a_corrupt_delta_if_it_has_the_same_libzstd_as_nodes(monkeypatch, libzstd, is_held_back):
-    monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", libzstd)
-    assert names_elsewhere(ack(CORRUPT_FRAME)) is is_held_back
-    assert names_elsewhere(ack(unreadable(section(REMOTE)), CORRUPT_FRAME)) is is_held_back
-
-
-@pytest.mark.skipif(sys.version_info >= (3, 15), reason="zstandard 0.25 has no wheels for this Python")
-def test_fuzzer_sends_a_corrupt_delta_with_the_zstandard_that_users_get():
+def test_fuzzer_sends_a_corrupt_delta():
     assert not names_elsewhere(ack(CORRUPT_FRAME))
+    assert not names_elsewhere(ack(unreadable(section(REMOTE)), CORRUPT_FRAME))
+
+
+def frame_that_exceeds_its_window(ip):
+    """Return a zstd frame with a window of 1 KiB and a raw block of 2 KB, which only libzstd 1.5.7 reads."""
+    items = section(ip) + key_value("long", "x" * 2000, version=2)
+    last_raw_block = (len(items) << 3 | 1).to_bytes(3, "little") + items
+    return bytes.fromhex("28b52ffd 0000") + last_raw_block
+
+
+@pytest.mark.parametrize("before", [b"", bytes.fromhex("502a4d18 00000000")], ids=["alone", "after a skippable frame"])
+@pytest.mark.parametrize(("ip", "is_held_back"), [(LOCAL, False), (REMOTE, True)])
+def test_fuzzer_checks_the_addresses_in_a_block_that_only_libzstd_1_5_7_reads(ask_oracle, before, ip, is_held_back):
+    message = ack(before + frame_that_exceeds_its_window(ip))
+    assert ask_oracle([message])[0]["ok"]
+    assert names_elsewhere(message) is is_held_back
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])

@@ -8,8 +8,6 @@ keep their last value and counters keep their last rate. The length of an outage
 if the outage hasn't ended.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

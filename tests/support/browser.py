@@ -1,19 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Opens a page in Chromium without network access, and records its errors and the requests that it tries to make."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
+
+lazy from playwright.sync_api import (
+    Browser,
+    ConsoleMessage,
+    Dialog,
+    Page,
+    Request,
+    Route,
+    sync_playwright,  # only installed with the dev extra
+)
 
 from tests.support.programs import program_skip_reason
-
-if TYPE_CHECKING:
-    from playwright.sync_api import Browser, ConsoleMessage, Dialog, Page, Request, Route
 
 _TIMEOUT_MS = 120_000
 """This is generous, because drawing the charts is slow on a busy machine."""
@@ -34,8 +39,6 @@ def browser_skip_reason() -> str:
 @contextmanager
 def chromium() -> Iterator[Browser]:
     """Start the browser. Its sandbox doesn't work as root, so it is turned off. We only open our own pages."""
-    from playwright.sync_api import sync_playwright  # only installed with the dev extra
-
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium_path(), args=["--no-sandbox"])
         try:

@@ -4,8 +4,6 @@
 ``order`` is a byte order as in ``struct``: "<" or ">".
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterable

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The captures in the repository that several tests use. pcaps/README.md describes those in ``pcaps``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

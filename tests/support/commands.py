@@ -5,8 +5,6 @@ Prefer ``run``, which stays in this process, because starting a new one takes lo
 pipes, terminals or namespaces, start ``COMMAND`` as a subprocess.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import logging

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds a small cluster whose names, keys and values are long strings with a given kind of contents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

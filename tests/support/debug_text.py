@@ -8,8 +8,6 @@ instead, whenever the crate can encode a message again. A new message type or op
 removed field, has to be added here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_address

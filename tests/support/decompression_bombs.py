@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds valid messages that expand to many megabytes."""
 
-from __future__ import annotations
-
 from scapy_chitchat import NodeOp, SetMaxVersionOp
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM
 from scapy_chitchat.wire.stream import block_bytes, compress_block

@@ -5,8 +5,6 @@ Times are in seconds, a round takes one second, and it is now 100. Generations h
 node_id is the label without its number.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import NamedTuple
 

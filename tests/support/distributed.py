@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs a distributed export, either in this process or on a local Dask cluster."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

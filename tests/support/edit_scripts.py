@@ -4,8 +4,6 @@
 Each script keeps its own record of the keys that it has set, so the expected result doesn't depend on the package.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import astuple, dataclass
 from enum import Enum, auto

@@ -4,8 +4,6 @@
 Headers are built with Scapy if it has a layer for them. The others are written in hex, with a space between fields.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple
 

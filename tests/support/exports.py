@@ -4,8 +4,6 @@
 In that form, times are integer nanoseconds and null values are left out.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable

@@ -11,8 +11,6 @@ Each seed gives a ``Scenario``. The judge takes it through ``fuzz run``, ``fuzz 
     false failure    no node ever failed, but the verdict was a failure
 """
 
-from __future__ import annotations
-
 import io
 import math
 import random

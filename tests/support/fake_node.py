@@ -15,6 +15,7 @@ The fuzzer restarts it many times in each test, so it avoids slow imports. Tests
 import os
 import socket
 import sys
+import threading
 import time
 
 MAGIC = b"\x53\xb0"
@@ -55,8 +56,6 @@ def serve(port, on_ack, heartbeats=0, lifetime=None, old_panic=False):
     server.bind(("127.0.0.1", port))
     log("listening")
     if lifetime:
-        import threading
-
         threading.Timer(lifetime, REACTIONS["exit"]).start()
 
     heartbeats_received = 0

@@ -5,8 +5,6 @@ Scapy doesn't record where a field was. So we give it bytes that remember their 
 (``BytesWithOffset``), and temporarily wrap every ``getfield`` method to note what it consumed (``recording_readings``).
 """
 
-from __future__ import annotations
-
 import math
 import re
 import xml.etree.ElementTree as ElementTree

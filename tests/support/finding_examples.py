@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """An example message for each finding code, except those that need a truncated capture or an oversized message."""
 
-from __future__ import annotations
-
 import zstandard
 
 from scapy_chitchat import (

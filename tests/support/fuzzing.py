@@ -12,8 +12,6 @@ crashed, and a real node gossips with all the made-up members that it hears abou
 ``spawns_real_node`` mark.
 """
 
-from __future__ import annotations
-
 import shlex
 import socket
 import sys

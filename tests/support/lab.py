@@ -8,8 +8,6 @@
 The lab opens a socket at the destination of everything that it sends, so no packet bounces or goes astray.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

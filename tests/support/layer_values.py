@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Converts the Scapy layers of a message to the plain values of its JSON form, without using the records."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from scapy.packet import Packet

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds frames in the formats of zstd 0.1 to 0.7, which nodes read but never write."""
 
-from __future__ import annotations
-
 import struct
 
 LEGACY_HEADERS = {

@@ -5,8 +5,6 @@ This replaces the methods of Python's sockets, so it works on every system and w
 process. If a subprocess or a real node could send to such an address, use the ``private_network`` fixture.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable

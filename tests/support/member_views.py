@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Reads back what ``report``, ``state`` and ``watch`` show about each member, and compares it with ``diagnose``."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

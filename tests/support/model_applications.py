@@ -9,8 +9,6 @@ The fuzzer's real code sends its real messages to a ``ModelTarget``, which hands
 The Node imitates chitchat's gossip rounds and failure detector, and checks its live members against each ``Bug``.
 """
 
-from __future__ import annotations
-
 import heapq
 import io
 import json

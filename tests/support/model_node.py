@@ -5,8 +5,6 @@ It follows the rules in docs/reference/protocol-details.md and shares no logic w
 tests/node/test_edit_scripts.py checks it against real nodes after every handshake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

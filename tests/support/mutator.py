@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates hostile messages by damaging real ones at random."""
 
-from __future__ import annotations
-
 import random
 import struct
 from collections.abc import Callable, Iterator

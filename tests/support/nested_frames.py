@@ -6,8 +6,6 @@ write the keys of the reader's tables over their bytes, and note which opener it
 the headers that can follow one another, and each cycle in it is a way to nest them.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from contextlib import suppress

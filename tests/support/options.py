@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Lists the options of all commands, for tests of rules that apply to every option."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from importlib import import_module
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sample messages, as bytes and as Scapy layers."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from typing import Any

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs our commands to find out which JSON keys they really print, so that tests can check the reference."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

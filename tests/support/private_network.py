@@ -5,14 +5,13 @@ A network namespace belongs to a thread. The sockets, threads and processes that
 those that already exist stay where they were. Unlike namespaces.py, this starts no processes, so it's cheap.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+lazy import fcntl  # Windows doesn't have it
 
 from tests.support.namespaces import NoNamespaces
 
@@ -67,7 +66,5 @@ def enter_namespace(command_prefix: list[str]) -> Iterator[None]:
 
 
 def _bring_loopback_up() -> None:
-    import fcntl  # Windows doesn't have it
-
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))  # struct ifreq

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs the command line, Python or pytest in a subprocess."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Skips a test, with a reason, if a program or library that it needs is missing or doesn't work."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from functools import cache

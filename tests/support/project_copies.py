@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Copies the project, and runs Python in the copy."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

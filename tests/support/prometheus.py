@@ -4,8 +4,6 @@
 Unlike in alerts.py, time isn't stretched. promtool runs the queries, and this module imitates Grafana's part.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Locates the files that earlier releases wrote, and matches the error for a file from a later release."""
 
-from __future__ import annotations
-
 from tests.support import ROOT
 
 RELEASED_FOLDER = ROOT / "tests" / "released"

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Helpers for testing replays: a mock node, a real node, and small messages and captures to send to them."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

@@ -4,8 +4,6 @@
 The links that it finds in the complete capture are taken to be the true ones.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

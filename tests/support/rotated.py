@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Splits a capture into rotated files, at the most awkward places: between the fragments of a datagram."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from scapy_chitchat.capture import CaptureFile, read_messages

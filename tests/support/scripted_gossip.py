@@ -3,8 +3,6 @@
 A *sighting* is one appearance of a message in a capture. It may be delayed, duplicated or have translated addresses.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from scapy_chitchat.capture import CapturedMessage, Datagram

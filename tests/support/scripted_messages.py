@@ -4,8 +4,6 @@ The engine draws conclusions from heartbeats, so they have to add up. A node sta
 round and for each message that it reads. All the Syns in a round have the same heartbeat.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field

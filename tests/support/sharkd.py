@@ -5,8 +5,6 @@ One sharkd opens capture after capture, as the Wireshark GUI does, and shows eac
 Use tshark for anything else, such as a single pass or a display filter.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import replace

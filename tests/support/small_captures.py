@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Helpers for tests that read small captures, or single frames, from memory."""
 
-from __future__ import annotations
-
 import io
 
 from scapy.layers.inet import IP, UDP, fragment

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs ``sniff`` and tcpdump while a test sends traffic. Use ``run_sniff`` unless you need a separate process."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

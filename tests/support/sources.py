@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Parses the project's source files for the tests that check its structure. Each file is only parsed once."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from functools import cache
@@ -21,7 +19,7 @@ class Import(NamedTuple):
     name: str
     """The ``b`` in ``from a import b``. It is empty for ``import a``."""
     is_top_level: bool
-    """False inside a function or any other block, such as ``if TYPE_CHECKING``."""
+    """False for a lazy import, and for one inside a function or any other block."""
 
     @property
     def full_name(self) -> str:
@@ -57,11 +55,11 @@ def parse_source(path: Path, text: str) -> SourceFile:
 def _imports_in(statements: Iterable[ast.AST], package: tuple[str, ...], is_top_level: bool) -> Iterator[Import]:
     for statement in statements:
         if isinstance(statement, ast.Import):
-            yield from (Import(alias.name, "", is_top_level) for alias in statement.names)
+            yield from (Import(alias.name, "", is_top_level and not statement.is_lazy) for alias in statement.names)
         elif isinstance(statement, ast.ImportFrom):
             base = package[: len(package) + 1 - statement.level] if statement.level else ()
             module = ".".join((*base, statement.module) if statement.module else base)
-            yield from (Import(module, alias.name, is_top_level) for alias in statement.names)
+            yield from (Import(module, alias.name, is_top_level and not statement.is_lazy) for alias in statement.names)
         else:  # Unlike ast.walk, this skips expressions. They are most of the tree, and can't contain an import.
             for block in ("body", "orelse", "handlers", "finalbody", "cases"):
                 yield from _imports_in(getattr(statement, block, ()), package, is_top_level=False)

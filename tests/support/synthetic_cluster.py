@@ -5,8 +5,6 @@ The nodes all know each other from the start. They keep overwriting their keys, 
 would. No key is deleted, and no message is lost.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

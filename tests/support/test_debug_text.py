@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests the parser for a real node's debug output, on samples that chitchat 0.13.0 printed."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -5,8 +5,6 @@ A message is a header followed by a greeting, which has a list of words and the 
 list starts with a count. In later versions, it's packed into blocks.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any

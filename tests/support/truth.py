@@ -5,8 +5,6 @@ tools/recording/recorder.py describes the format. Older files have less detail: 
 their settings nor the version of each change are recorded.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

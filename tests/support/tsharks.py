@@ -9,8 +9,6 @@ Both dissectors are built from the current source, so you don't have to regenera
 Wireshark ignores the personal plugins and some environment variables of root, so root runs it as the user "nobody".
 """
 
-from __future__ import annotations
-
 import atexit
 import hashlib
 import itertools

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A UDP socket for tests to send to, so that their datagrams can't reach anything else."""
 
-from __future__ import annotations
-
 import socket
 
 from tests.support.peers import free_port

@@ -5,8 +5,6 @@ While a maintainer is extending the protocol, we accept a version, type, operati
 yet. A node's refusal of that number then says nothing about our code. Otherwise, every verdict counts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any

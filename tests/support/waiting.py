@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Waits for something to happen by polling. If it never does, the AssertionError shows what was seen last."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Container

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Drives the screens of ``watch`` without a terminal, through Textual's ``Pilot``."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import html

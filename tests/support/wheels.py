@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Installs the package from a wheel, as users do, to test that the wheel contains everything."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

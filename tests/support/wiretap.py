@@ -5,8 +5,6 @@ Calling a library is fast enough for thousands of small files, which starting ts
 are those of Wireshark 4.0 (libwiretap 13), so no other version is loaded.
 """
 
-from __future__ import annotations
-
 import ctypes
 import struct
 from ctypes import POINTER, byref, c_char_p, c_int, c_int64, c_size_t, c_uint, c_void_p

@@ -4,8 +4,6 @@
 These tests only run under wine.sh, which provides the console and starts two real nodes in the cluster "demo".
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import io

@@ -12,6 +12,7 @@ from scapy.config import conf
 from scapy.layers.inet import IP, UDP
 from scapy.packet import fuzz
 from scapy.sendrecv import sr, sr1
+lazy from scapy.supersocket import L3RawSocket  # Windows doesn't have it
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatBadCluster, ChitchatSyn, ChitchatSynAck, GossipSocket
 from tests.support.peers import NO_GOSSIP, running_nodes
@@ -77,8 +78,6 @@ def target():
 
 @pytest.fixture(autouse=True)
 def _network(monkeypatch):
-    from scapy.supersocket import L3RawSocket  # Windows doesn't have it
-
     monkeypatch.setattr(conf, "L3socket", L3RawSocket)
     # Only requests are rewritten, so responses keep the node's own port, as they do when seen on Docker's bridge.
     mapping = f"""

@@ -29,6 +29,7 @@ from scapy_chitchat import (
 )
 from tests.support.programs import needs_programs
 from tests.wire.samples import end_block, unpickled
+lazy from scapy_chitchat.wire.partly_read import warn_of_first_fragment
 
 ETHER = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
 
@@ -95,8 +96,6 @@ def test_frame_cannot_lose_the_items_beyond_max_items(version, monkeypatch):
 
 
 def test_only_a_script_that_reads_a_list_is_warned_and_only_once(caplog, tmp_path):
-    from scapy_chitchat.wire.partly_read import warn_of_first_fragment
-
     warn_of_first_fragment.cache_clear()
     frames = fragments()
     first = frames[0]

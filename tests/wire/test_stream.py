@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import zstandard
 
-from scapy_chitchat.wire import stream
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, BlockType
 from scapy_chitchat.wire.stream import (
     UnpackError,
@@ -128,12 +127,6 @@ REJECTED = {
 def test_decompress_block_rejects_what_a_node_rejects(data):
     with pytest.raises(UnpackError, match=r"\w"):
         decompress_block(data)
-
-
-@pytest.mark.parametrize(("libzstd", "expected"), [((1, 5, 7), True), ((1, 6, 0), False)])
-def test_has_libzstd_of_nodes_is_only_true_for_1_5_7(monkeypatch, libzstd, expected):
-    monkeypatch.setattr(stream.zstd, "ZSTD_VERSION", libzstd)
-    assert stream.has_libzstd_of_nodes() is expected
 
 
 def test_blocks_can_be_compressed_and_decompressed_in_parallel_threads():

@@ -6,6 +6,7 @@ What it shows is tested elsewhere: every test with the ``every_dissector`` mark 
 
 import shlex
 import subprocess
+import sys
 
 import pytest
 
@@ -84,6 +85,12 @@ def test_build_names_the_missing_packages(pkg_config_script, packages, tmp_path,
 
     assert error.endswith(f"apt-get install {packages}")
     assert not (tmp_path / "plugin.so").exists()
+
+
+def test_build_error_that_is_not_utf_8_is_reported(tmp_path):
+    script = r"import os, sys; os.write(2, b'error: caf\xe9'); sys.exit('cc' in sys.argv)"
+    with pytest.raises(plugin.CannotBuildError, match="error: caf"):
+        plugin.build(tmp_path / "plugin.c", tmp_path / "plugin.so", command_prefix=[sys.executable, "-c", script])
 
 
 @every_c_dissector

@@ -5,8 +5,6 @@ The profile has our rules as well as Wireshark's standard ones. Wireshark 4 keep
 Wireshark 5 in ``coloring_rules.jsonc``. These tests use a mock data folder, so they need neither version.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -17,7 +17,7 @@ from typing import NamedTuple
 import pytest
 import zstandard
 
-from scapy_chitchat.wire.stream import ffi, lib
+from scapy_chitchat.wire.stream import decompress_leniently, ffi, lib
 from tests.support import ROOT
 from tests.support.programs import skip_unless_installed
 
@@ -34,9 +34,6 @@ NODE_LIMIT = 65_535
 MAGIC = bytes.fromhex("28b52ffd")
 RAW, RLE, COMPRESSED = 0, 1, 2
 """The block types."""
-
-IS_STRICTER_THAN_NODES = zstandard.ZSTD_VERSION >= (1, 6)
-"""The Lua decoder follows libzstd 1.5.7, as our test nodes do. From 1.6 on, libzstd rejects more crafted frames."""
 
 
 class Outcome(NamedTuple):
@@ -91,7 +88,9 @@ def assert_matches_libzstd(lua, inputs, limit=NODE_LIMIT, *, crafted=False):
         if not ours.accepted:
             assert not re.search(rb":\d+:", ours.content), f"Lua error: {evidence}"
             assert not theirs.accepted, evidence
-        elif theirs.accepted or not (crafted and IS_STRICTER_THAN_NODES):
+        elif crafted and not theirs.accepted:  # Lua follows libzstd 1.5.7, as our test nodes do
+            assert decompress_leniently(data) == ours.content, evidence
+        else:
             assert ours == theirs, evidence
     return [outcome.accepted for outcome in outcomes]
 

@@ -17,8 +17,6 @@ The generator is easier to follow once you've read its output. The generated cod
 it raises an error, wire/lists.py or records/errors.py reads the item again, field by field, to find out what's wrong.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from importlib.util import find_spec

@@ -5,8 +5,6 @@ Start at ``module_source``, which fills in the template below with one reader pe
 The examples in the docstrings show the generated code.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import filterfalse
 from typing import Any
@@ -22,8 +20,6 @@ from tools.codec.values import LISTS, Value, layouts
 MODULE_TEMPLATE = '''\
 {head}
 """Reads and writes the items of digests and deltas as packets, quickly, if they are as a node sends them."""
-
-from __future__ import annotations
 
 from collections.abc import Callable
 from itertools import repeat

@@ -5,8 +5,6 @@ The recorder sends each change to its node as a command, so that it can log the 
 generators are seeded with the node ID, so a node makes the same changes in every recording.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

@@ -16,8 +16,6 @@ line, in time order. ``t`` is the Unix time on the capture's clock, ``node`` is 
                         null if the fault never ended.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import os

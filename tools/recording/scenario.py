@@ -4,8 +4,6 @@
 The built-in scenarios are in scenarios.py. To record your own, write a JSON file with the fields of ``Scenario``.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import msgspec

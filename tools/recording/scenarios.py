@@ -5,8 +5,6 @@ To add one, put it in one of the tables that make up SCENARIOS. Steps are timed 
 ``interval`` and ``grace`` are in milliseconds (see tests/peer/README.md).
 """
 
-from __future__ import annotations
-
 import random
 from typing import Any, Literal
 

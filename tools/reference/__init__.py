@@ -5,8 +5,6 @@ Each page has its own module. Descriptions that aren't available from the packag
 such a table no longer matches the names in the package, the module raises OutOfStepError to say what needs updating.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools.reference import (

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates docs/reference/exit-codes.md. When you add a command, list it in OWN, even if it has no special codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scapy_chitchat.capture.files.pipes import MAX_READ_AHEAD

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates docs/reference/findings.md. To change a finding's description, edit CODES in records/checks.py."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scapy_chitchat.records.checks import CODES

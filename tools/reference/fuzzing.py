@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates docs/reference/fuzzing.md. Edit the text here, except for the failures in fuzz/failures/catalogue.py."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

@@ -4,8 +4,6 @@
 The exception is ``probe``, which needs a running node. Its sample was recorded from a real one, and is in probe.json.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ To keep the page short, the tables below group them into families. They are chec
 frames. For the reason why a link type isn't supported, see ``UNREAD`` in capture/headers/link_types.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scapy_chitchat.capture.headers.link_types import LINKS

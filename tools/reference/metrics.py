@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates docs/reference/metrics.md. The metrics are described in metrics/definitions.py, and their labels here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES, Metric

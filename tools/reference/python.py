@@ -5,8 +5,6 @@ Each name in tools/reference/public_names.py gets an entry with its signature an
 entries comes from the Markdown files in this folder.
 """
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import re

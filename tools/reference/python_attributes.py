@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates each class's attribute list for python.py, linking to other entries instead of repeating them."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Formats signatures for python.py. They omit most annotations, and show the values of constants used as defaults."""
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import inspect

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds docstrings and type annotations for the API reference by parsing the source, as Python discards some."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from functools import cache

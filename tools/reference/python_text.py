@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Converts docstrings to Markdown for the Python reference (see python.py), and creates the links between entries."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Simplifies type annotations for the Python reference, and checks that readers can look up every type it mentions."""
 
-from __future__ import annotations
-
 import builtins
 import re
 import sys

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Generates wireshark-fields.md, the reference for the dissector's filters, fields, expert items and preferences."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

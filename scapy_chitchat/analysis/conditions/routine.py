@@ -4,8 +4,6 @@
 None of these spans counts as trouble. faults.py adds the ones that do, and those take precedence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from scapy_chitchat.analysis.conditions.status import Condition, Span, Status

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Summarize how the live nodes of a cluster see each other, from the engine's state at one time."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from msgspec.structs import replace

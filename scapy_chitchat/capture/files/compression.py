@@ -5,8 +5,6 @@ Memory use is bounded whatever the file contains: each decompressor either stops
 input in small pieces.
 """
 
-from __future__ import annotations
-
 import bz2
 import lzma
 import zlib
@@ -15,6 +13,7 @@ from functools import partial
 from typing import Any
 
 import zstandard
+lazy from lz4.frame import LZ4FrameDecompressor  # few captures need it, and not every system has it
 
 PIECE = 1 << 18
 """The output size in bytes at which a decompressor pauses, if it is able to."""
@@ -65,8 +64,6 @@ class _Zstd:
 
 
 def _lz4() -> Any:
-    from lz4.frame import LZ4FrameDecompressor  # few captures need it, and not every system has it
-
     return LZ4FrameDecompressor()
 
 

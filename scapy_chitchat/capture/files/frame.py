@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The frame, which is what capture files and live captures consist of."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 ETHERNET, RAW_IP = 1, 101

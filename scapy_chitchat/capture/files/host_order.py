@@ -5,8 +5,6 @@ Other programs take the byte order of such a header from the file around it. We 
 convert the header when we write a frame that came from a big-endian one.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

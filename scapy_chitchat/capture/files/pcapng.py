@@ -9,8 +9,6 @@ Options are attached to the frames as *remarks*, so that they can be written out
 Wireshark, which also counts some blocks that don't contain a packet.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from functools import lru_cache

@@ -12,8 +12,6 @@ are numbers. Following draft-ietf-opsawg-pcapng, these options aren't copied:
 - Unknown options in a big-endian file, because we can't convert them.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple

@@ -5,8 +5,6 @@ A paced replay consumes its input so slowly that ``zcat`` stays blocked on the f
 as ``tcpdump``. The only way to tell them apart is to read ahead.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -5,8 +5,6 @@ A capture that was saved with ``ssh host tcpdump -w - > file 2>&1`` starts with 
 messages, so we look for a capture behind any text.
 """
 
-from __future__ import annotations
-
 import re
 
 from scapy_chitchat.capture.files.compression import DECOMPRESSORS

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the rotated files that a period doesn't need, and spots the newest one, which may still be growing."""
 
-from __future__ import annotations
-
 import os
 import re
 import struct

@@ -6,8 +6,6 @@ The name alone isn't proof of rotation, because host1.pcap and host2.pcap look t
 whereas each rotated file starts where the previous one ends.
 """
 
-from __future__ import annotations
-
 import os
 import re
 

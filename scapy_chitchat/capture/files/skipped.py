@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tells the user which files in a folder weren't read, in a few lines however many there are."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -16,8 +16,6 @@ Some headers don't say what follows them. Their opener returns a ``Guess``, and 
 possibility. An opener must never read ahead by itself, or a crafted frame could make it recurse.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator
 from typing import NamedTuple, final

@@ -4,8 +4,6 @@
 Each ``struct`` format is written with one piece per header field. An ``x`` skips a field that we don't need.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ The numbers, names and layouts come from the IETF's list (draft-ietf-opsawg-pcap
 an opener (see ethertypes.py) for each supported link type, and UNREAD says why the others aren't supported.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from functools import partial

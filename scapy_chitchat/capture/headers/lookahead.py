@@ -5,8 +5,6 @@ Each possibility can run into another such header, so the number of ways to read
 nesting. That is why all the guesses in a frame share one budget.
 """
 
-from __future__ import annotations
-
 import struct
 
 from msgspec import Struct

@@ -6,8 +6,6 @@ its header is distinctive enough. If we can't read what is inside a tunnel, the 
 description, under which the packet is counted.
 """
 
-from __future__ import annotations
-
 import struct
 from functools import partial
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The time at which a live capture or one of its periods ends, on both the monotonic clock and the system clock."""
 
-from __future__ import annotations
-
 import time
 from math import inf
 

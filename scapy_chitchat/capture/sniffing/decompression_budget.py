@@ -9,8 +9,6 @@ paid for from three token buckets: one for the sending socket, one for its host,
 the extra output that very long names cause (see records/growth.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.capture.counters import Counters

@@ -5,8 +5,6 @@ We don't wait for reassembly, or a matching message that has lost a fragment wou
 If the first fragment is the one that was lost, the rule in userspace_filter.py applies.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
@@ -95,7 +93,7 @@ class ExpressionFilter(PortFilter):
             return self._later_fragment(fragments.later_key, frame)
         else:
             is_wanted = self._has_wanted_contents(udp, fragments)
-        released = [held for key in fragments.first_keys for held in self._settle(key, frame, is_wanted=is_wanted)]
+        released = [*self._settle(key, frame, is_wanted=is_wanted) for key in fragments.first_keys]
         return [*released, frame] if is_wanted else []
 
     def _has_wanted_contents(self, udp: UdpPacket | None, fragments: _FrameFragments) -> bool:

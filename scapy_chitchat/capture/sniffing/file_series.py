@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The files of a live capture: what they are called, which are in use, and which may be replaced."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from functools import cache

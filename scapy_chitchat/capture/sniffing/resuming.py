@@ -14,8 +14,6 @@ These are the rules:
    pattern gives two periods in a row the same name.
 """
 
-from __future__ import annotations
-
 import os
 from math import inf
 from typing import NamedTuple

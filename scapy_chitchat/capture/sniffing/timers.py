@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """When a live capture does its periodic work, and which losses it reports then. Times are monotonic seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 CHORES_EVERY = 0.2

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``scapy-chitchat watch``: show a cluster in the terminal, live or from captures."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys
@@ -28,6 +26,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.util.signals import on_ctrl_c, set_deadline
 from scapy_chitchat.watch.backend.sources import WatchedFiles, WatchedInterfaces
 from scapy_chitchat.watch.backend.watcher import FOLLOWED_VERSIONS, Watcher
+lazy from scapy_chitchat.watch.app import WatchApp
 
 _MAX_NOTICES = 10
 _TERMINAL_CHECK_SECONDS = 0.5
@@ -53,8 +52,7 @@ def watch(
         return 0
     live, files = live.with_files_or_filter(files)
     require_extra("watch", "watch", "textual")
-    from scapy_chitchat.watch.app import WatchApp
-
+    app_class = WatchApp  # this imports Textual, which has to happen before a live capture drops root
     sources = Sources([_moved_input() if file == "-" else file for file in files], as_given=options.as_given)
     if not _has_terminal():
         raise CommandFailed("watch needs a terminal; to write to a file or a pipe, use state or timeline")
@@ -79,7 +77,7 @@ def watch(
             captures = WatchedFiles(sources, options.reading_settings)
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
         title = source.title if source else ", ".join(map(_short_name, files))
-        app = WatchApp(watcher, options.zone, title, live=not files)
+        app = app_class(watcher, options.zone, title, live=not files)
         set_deadline()  # so that a signal still ends us if Textual's writer thread has died and it waits forever
         with on_ctrl_c(app.interrupt), _ending_with_terminal():
             app.run()

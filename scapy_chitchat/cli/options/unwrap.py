@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``--unwrap MODULE:FUNCTION``: call the user's own function to extract the message from each datagram."""
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module

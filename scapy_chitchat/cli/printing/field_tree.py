@@ -5,8 +5,6 @@ Scapy creates a styling function for every name and value that it prints. We sty
 This only has to handle freshly dissected messages, whose values never take more than one line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from sys import getsizeof

@@ -14,8 +14,6 @@ Some filters depend on earlier messages, so they can't be applied to a batch in 
   passed from task to task through a chain of futures.
 """
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Callable, Generator, Iterator

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The closing messages of the commands that run the cluster engine on capture files."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from scapy_chitchat.analysis.reader import EngineReader

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Stops a command that is reading a live pipe, or looping forever, when nobody reads its output any more."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Creates events, filling in the cluster's current time and the IDs of the generations involved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from scapy_chitchat.cluster.base.clock import ClusterClock

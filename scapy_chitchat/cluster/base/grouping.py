@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Groups items by a key, for the engine and the diagnosis. Unlike ``itertools.groupby``, it needs no sorted input."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable
 

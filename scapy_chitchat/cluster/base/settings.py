@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The engine's settings: node configuration that can't be seen in the messages, and which keys to follow."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

@@ -4,8 +4,6 @@
 Each one is reported once, and again if it clears up and then comes back.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.emitter import Emit

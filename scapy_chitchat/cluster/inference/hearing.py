@@ -9,8 +9,6 @@ snapshot from ten seconds ago, but alice's latest digest still has him at 120. G
 by now, so she doesn't hear him. The last snapshot in which bob was at 120 or less tells us when that started.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ it has ignored the Syn's heartbeat. One such answer proves nothing, since messag
 rounds to take a node back. So the answers have to stay the same while the asker's own heartbeat increases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -31,8 +31,6 @@ When a request still has no answer after a few rounds (see traffic/timeouts.py):
 8. A failed request is *lost* if its receiver was running both before and after it. Only these count against a link.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

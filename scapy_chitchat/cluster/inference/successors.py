@@ -18,8 +18,6 @@ A node that restarts behind a firewall knows only itself, so partitions.py would
 Letting every successor inherit its side would invent a split whenever a cured node is slow to join.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
 

@@ -10,8 +10,6 @@ declared that peer dead at the end of the previous round, and not yet the round 
 that it had at both times, so we can solve for the range of ``initial_interval`` that explains this.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from statistics import median
 

@@ -7,8 +7,6 @@ detector (nodes/failure_detector.py). Only ``dropped`` can be seen directly, whe
 observer's digests. For how the outputs combine the verdicts of several observers, see nodes/liveness_rules.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

@@ -14,8 +14,6 @@ The rules come from state.rs in chitchat 0.9.0, 0.10.1 and 0.13.0, and were comp
 0.10.0 were only read from the source.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.cluster.base.settings import RulesName

@@ -17,8 +17,6 @@ The queue refers to subjects by their *place*, which is their index in those col
 Places change when replicas are removed or rearranged, so call ``flush`` before doing either.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import defaultdict
 from collections.abc import Iterable

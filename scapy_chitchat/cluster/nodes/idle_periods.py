@@ -7,8 +7,6 @@ was real. If it has gone up by 200, the cluster carried on and the capture has a
 node.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 

@@ -16,8 +16,6 @@ pause that is worth reporting is also recorded as an ``Absence``. That is the ca
 count as gone, or if it turns out to be a stall of a few seconds. Every restart is an absence as well.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

@@ -20,8 +20,6 @@ Does an observer still count?
   that their totals do not change with each short pause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

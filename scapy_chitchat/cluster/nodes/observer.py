@@ -6,8 +6,6 @@ failure detector (failure_detector.py) and its rounds (rounds.py). It returns wh
 caller to emit events.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection
 from typing import NamedTuple

@@ -13,8 +13,6 @@ Say that node-1 appears as generation 100, and later as generation 200:
 When different node_ids share an address, the corresponding events are ``address-taken`` and ``odd-address``.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.base.grouping import grouped
 from scapy_chitchat.cluster.nodes.idle_periods import IdlePeriods

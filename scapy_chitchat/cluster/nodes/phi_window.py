@@ -13,8 +13,6 @@ increase. When it dies, its intervals are discarded, but the time of its last he
 chitchat's failure_detector.rs, and was compared with running nodes.
 """
 
-from __future__ import annotations
-
 from array import array
 from operator import sub
 from typing import NamedTuple

@@ -17,8 +17,6 @@ that includes sections that were *cut short* to fit in a datagram. We recognize 
 We also count how many predictions were right, which measures the quality of both the capture and the model.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

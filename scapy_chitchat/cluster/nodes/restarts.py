@@ -13,8 +13,6 @@ node sent heartbeat 500 two seconds ago. If its next digest has:
 If the node is so young that both explanations fit, we wait and see whether it keeps counting from the low value.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ In a round, a node raises its heartbeat, sends the same Syn to a few peers, and 
 a new heartbeat begins a round, and only the node's next digest shows that the round is over.
 """
 
-from __future__ import annotations
-
 PEERS_PER_ROUND = 3
 """How many live peers a node gossips with in each round (chitchat's GOSSIP_COUNT)."""
 

@@ -7,8 +7,6 @@ another node does, we report a contradiction.
 The same numbers tell an old value from a change. A node that joins is sent every value, however long ago it was set.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from scapy_chitchat.cluster.traffic.requests import MAX_DATAGRAM_DELAY

@@ -5,8 +5,6 @@ Like a section of a delta, a range excludes its start and includes its end, so `
 Versions come straight off the wire, and one range can span 2**64 of them, so never count through a range.
 """
 
-from __future__ import annotations
-
 Ranges = tuple[tuple[int, int], ...]
 """Disjoint ranges of versions, in ascending order."""
 MAX_RANGES = 64

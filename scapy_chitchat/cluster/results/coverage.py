@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Describes how much of a cluster's traffic was captured, and what we can't know as a result."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
@@ -100,7 +98,7 @@ def _captured_nodes(tracker: Tracker, pairs: list[PairCoverage]) -> list[str]:
     captured = {tracker.ids[generation].node_id for generation in tracker.lives if losses.has_traffic_of(generation)}
     # A new node seems to be captured too, for as long as it has only heard from nodes that are.
     links = [{pair.source, pair.destination} for pair in pairs if pair.messages]
-    vantage_points = {node for link in links if not link <= captured for node in link & captured}
+    vantage_points = {*link & captured for link in links if not link <= captured}
     is_partial = losses.not_captured > MISSING_SHARE * losses.read
     return sorted(vantage_points if is_partial and vantage_points else captured)
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Return the estimated settings of a cluster (inference/timing.py), and how well the engine explains its messages."""
 
-from __future__ import annotations
-
 import msgspec
 
 from scapy_chitchat.cluster.inference.tracker import Tracker

@@ -5,8 +5,6 @@ A key is only sent when it changes, so the capture may have an outdated value fo
 whether the value that we have can be trusted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 

@@ -6,8 +6,6 @@ the version that the *owner* of the keys had some time ago. If the owner was at 
 that is still at 40 is *starved*, provided that a third node did get version 50. If nobody got it, the owner *lags*.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.util.units import SECOND
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Recognizes advertised addresses that other hosts cannot reach."""
 
-from __future__ import annotations
-
 import ipaddress
 
 from scapy_chitchat.records.identity import ChitchatId

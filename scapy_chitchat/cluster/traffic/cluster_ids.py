@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the cluster_id of each message without running the engine, for filters and exports."""
 
-from __future__ import annotations
-
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.traffic.decoding import Roster
 from scapy_chitchat.cluster.traffic.peers import Peers

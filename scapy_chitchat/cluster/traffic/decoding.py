@@ -5,8 +5,6 @@ Gossip is very repetitive. The same generations appear in every digest, and the 
 cluster. So we decode each of them once, and cache the result.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Sequence
 from itertools import count, repeat

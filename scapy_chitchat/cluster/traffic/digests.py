@@ -15,8 +15,6 @@ is usually the order of everyone's digests. Digests in the same order share one 
 ``digest.places is self.order`` the test for this fast path. The slow paths give the same results.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator, KeysView, Mapping
 from itertools import compress, count

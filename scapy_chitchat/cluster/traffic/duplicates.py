@@ -10,8 +10,6 @@ capture at both ends has nearly all of them twice. So if at least half of the Sy
 we treat repeated messages between those nodes as copies, whatever their type.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 import msgspec

@@ -17,8 +17,6 @@ stays in the inbox for a second before we count it as lost. If the heartbeat has
 three messages, and two more that the capture is missing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs the steps of an export on a Dask cluster."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterator

@@ -14,8 +14,6 @@ such as ``_parts/rows-000002``, so an interrupted export resumes by skipping the
 ``_how_to_start`` decides how much of an interrupted export can be reused.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait

@@ -5,8 +5,6 @@ A step's file names depend only on its part number, and the last thing it writes
 an interrupted step doesn't count as done, and running it again overwrites the same files.
 """
 
-from __future__ import annotations
-
 import pickle
 import tempfile
 from collections.abc import Iterator

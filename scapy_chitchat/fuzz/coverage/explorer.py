@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Keeps the cases that reach new code, so that other cases can be made from them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from scapy_chitchat.fuzz.coverage.corpus import Corpus

@@ -15,8 +15,6 @@ A record is a series of LEB128 numbers. This one describes a function on lines 1
 See "LLVM Code Coverage Mapping Format" in LLVM's documentation for the details.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import struct

@@ -6,8 +6,6 @@ LLVM_PROFILE_FILE, the counters are in a file that the program maps into its mem
 nothing is lost if the program is killed. The file begins with 64-bit numbers that say where the counters are.
 """
 
-from __future__ import annotations
-
 import mmap
 import struct
 from pathlib import Path

@@ -10,8 +10,6 @@ does a new reason for a crash: add that to ``_CRASHES`` in fuzz/log.py. Users wh
 automatically accept any new reasons for it, but not a new entry.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.fuzz.failures.failure import Failure, Kind

@@ -5,8 +5,6 @@ A panic only counts at its exact line in a published release, so that a panic in
 the crate is never mistaken for one of these. ``python -m tools.fuzz_versions`` checks the list against real nodes.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

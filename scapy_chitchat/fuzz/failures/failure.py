@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A failure of a target, and its kinds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

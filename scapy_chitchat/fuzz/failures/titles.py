@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Human-readable titles for findings. Programs and files identify a finding by its group instead."""
 
-from __future__ import annotations
-
 import re
 
 from scapy_chitchat.fuzz.failures.catalogue import ENTRIES

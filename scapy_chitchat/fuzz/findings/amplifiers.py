@@ -5,8 +5,6 @@ A node repeats what it knows to anyone who asks. Data that we send highly compre
 well compressed. By how much depends on the chitchat version, so several messages have to be tried.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 

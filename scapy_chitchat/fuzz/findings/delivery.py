@@ -6,8 +6,6 @@ chitchat, and is played one step at a time (``MemberDelivery``). Both end with a
 when one of the node's timers fires.
 """
 
-from __future__ import annotations
-
 import time
 from typing import NamedTuple
 

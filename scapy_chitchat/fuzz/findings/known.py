@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The list of known findings, which do not fail a run."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

@@ -8,8 +8,6 @@ This module doesn't send anything. The caller passes a ``fails`` function, which
 throughout is to call it as rarely as possible.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes a case as the Python program ``case.py``, which builds its messages from Scapy layers."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

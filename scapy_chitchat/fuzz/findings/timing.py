@@ -5,8 +5,6 @@ A try that passes may just have been too quick for the application's timers. So 
 run the slower ``patient_trials``. If one of them fails, ``find_failing_timing`` returns the timing that it took.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import chain, groupby
 

@@ -9,8 +9,6 @@ Read costs.py first, as it is simple. A new one has to be listed in ``all_oracle
 not an oracle: it waits for applications that only fail some time after the messages.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.fuzz.oracles.amplification import Amplification
 from scapy_chitchat.fuzz.oracles.costs import Costs
 from scapy_chitchat.fuzz.oracles.generations import OwnGeneration, Strangers

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Looks for answers that are far larger than the request. An attacker can aim those at a victim by forging a sender."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -56,7 +54,7 @@ class Amplification:
 def _written(target: Target) -> int:
     """Return the size of all operations that the target and the other real members have written, in bytes."""
     generations = (target.prober.context.receiver, *target.prober.context.members)
-    ops = (op for generation in generations for op in target.prober.view.keys(generation).values())
+    ops = (*target.prober.view.keys(generation).values() for generation in generations)
     return sum(len(op.key) + len(op.value) + OPERATION_SIZE for op in ops)
 
 

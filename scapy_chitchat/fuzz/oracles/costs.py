@@ -5,8 +5,6 @@ This needs Linux, and a node that the fuzzer started. A node handles one message
 the peak is that of the worst single message since the last check.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

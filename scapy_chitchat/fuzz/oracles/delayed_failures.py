@@ -4,8 +4,6 @@
 Campaigns and replays both use these functions, so that a finding is judged the same way each time.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import count
 

@@ -5,8 +5,6 @@ Instead of waiting for the next gossip round, this oracle relays the gossip itse
 digest, and passes the answer on to that neighbour. So the neighbour only receives what the target really would send.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import replace

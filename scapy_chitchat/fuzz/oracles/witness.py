@@ -6,8 +6,6 @@ real member would repair some of that damage just by gossiping. So the witness g
 report the differences that remain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

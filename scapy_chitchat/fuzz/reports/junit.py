@@ -5,8 +5,6 @@ Each strategy that found nothing is a passed test. Each finding is a failed test
 fail because of it. GitLab shows only an element's text, so the text repeats the attribute ``message``.
 """
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding, describe_finding, why_accepted

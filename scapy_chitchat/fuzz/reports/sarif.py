@@ -5,8 +5,6 @@ A panic is reported at its source line. GitHub needs a path for every result, an
 changes, so all other findings get the constant path NO_FILE.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from pathlib import Path
@@ -109,7 +107,7 @@ def _path_in_repository(finding: ReportedFinding, spawn: str) -> str:
     here = Path.cwd()
     root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
     command_paths = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
-    above_command = [folder for path in command_paths for folder in path.parents]
+    above_command = [*path.parents for path in command_paths]
     for workspace in (*above_command, here, *here.parents):
         source = (workspace / finding.path).resolve()
         if source.is_file() and source.is_relative_to(root):

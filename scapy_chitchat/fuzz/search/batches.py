@@ -9,8 +9,6 @@ Some strategies *learn*: their cases build on what the node currently holds. Tha
 other batches, so their orders wait until they reach the front of the queue, and are then generated first.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -4,8 +4,6 @@
 Both are given suspects that are known to fail together, and a ``fails`` function that runs a test with some of them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 

@@ -19,8 +19,6 @@ For example, if an application panics whenever a member dies, the control fails 
 becomes "a member joins with the same keys as a real one, and dies", and later tests stop after the CHANGE step.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import NamedTuple

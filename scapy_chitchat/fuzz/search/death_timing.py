@@ -7,8 +7,6 @@ failure several times by then. If it came 10 s into a test in which the members 
 which they died after 2 s, it follows their death.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import NamedTuple
 

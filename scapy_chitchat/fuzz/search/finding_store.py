@@ -6,8 +6,6 @@ smaller case or a cause. Replaying and reducing a case takes time that could be 
 run with a time limit, each finding only gets a share of the time that is left.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

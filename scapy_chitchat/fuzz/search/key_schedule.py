@@ -17,8 +17,6 @@ families just get their turn later. Those in the first two *wait for a fix*: onc
 again if there is nothing else to do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from operator import attrgetter
@@ -168,7 +166,7 @@ class Schedule:
         Return False if there is no such family. In that case, deferring wouldn't keep the failure from coming back.
         """
         not_deferred = (suspect for suspect in suspects if self._count_deferred_families(suspect) == 0)
-        suspect_families = {family for suspect in not_deferred for family in _families(suspect)}
+        suspect_families = {*_families(suspect) for suspect in not_deferred}
         for family in _families(culprit):
             if family in suspect_families:
                 self._deferred_families.add(family)

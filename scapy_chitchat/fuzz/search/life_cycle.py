@@ -9,8 +9,6 @@ To avoid that wait, a member sends a burst of heartbeats just before it goes qui
 member that lived for 1 s is (5 * 5 s + 1 s) / (5 + 200) = 0.13 s, so it is dead about a second later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message

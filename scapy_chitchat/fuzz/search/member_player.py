@@ -9,8 +9,6 @@ Members can't be removed from a node, so each test normally gets a fresh one. If
 until it fails or its digest is full, unless the test insists on a fresh node.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

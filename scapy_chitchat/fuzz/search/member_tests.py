@@ -9,8 +9,6 @@ test has to sit through all of its waits, so we use the shortest one that is lik
     delayed_failures.SLOWEST   10.5 s    for the slowest one that we support
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

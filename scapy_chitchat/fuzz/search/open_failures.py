@@ -11,8 +11,6 @@ half of them: if it passes, that half is released, and if it fails, the other ha
 That takes far fewer tests than finding the exact culprit and proving it, which culprits.py does later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The plan of a campaign, and its progress."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Collection

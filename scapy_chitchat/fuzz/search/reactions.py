@@ -7,8 +7,6 @@ start, and give the garbage to plain members. So once a test has seen a key chan
 on, plain members don't get a shape that appears early in a test unless an idle node has had it too.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.fuzz.strategies.deviations import UNLIKELY, Deviation
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Keys, start_shapes

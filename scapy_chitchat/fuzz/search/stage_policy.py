@@ -12,8 +12,6 @@ If we can't restart the node, we only use the last of the stages that apply. Suc
 ever seen, so each deviation gets just one test, the most thorough one.
 """
 
-from __future__ import annotations
-
 import math
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting

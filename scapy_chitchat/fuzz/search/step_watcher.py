@@ -12,8 +12,6 @@ The watcher also estimates how long a replay has to pause at this point. A repla
 has to allow for the worst case.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import NamedTuple

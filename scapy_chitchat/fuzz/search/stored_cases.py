@@ -10,8 +10,6 @@ soon as one is proven:
 3. Do the same with the longest waits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from msgspec import structs

@@ -10,8 +10,6 @@ to its members, the user's check fails whenever they are live. That isn't a bug.
 members, the check only counts after all members have died.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 
@@ -67,7 +65,7 @@ class Tester:
     @property
     def culprits(self) -> list[Deviation]:
         """All deviations that have been blamed for a failure."""
-        return [culprit for culprits in self.culprits_by_group.values() for culprit in culprits]
+        return [*culprits for culprits in self.culprits_by_group.values()]
 
     @property
     def usual_wait(self) -> float:

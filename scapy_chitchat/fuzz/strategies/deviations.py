@@ -12,8 +12,6 @@ If the real node has the key slots=4, these are some of the deviations:
 The sentences are stored in findings, and ``fuzz minimize`` reads them back, so don't reword them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

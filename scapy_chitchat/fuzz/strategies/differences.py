@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Describes where a wrong value differs from the real one, for the cause of a finding."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -13,7 +11,7 @@ LONGEST = 60
 """The number of characters up to which a value is shown whole."""
 
 _CONTEXT = 12
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 
 
 def quoted(text: str, max_length: int = LONGEST) -> str:

@@ -5,8 +5,6 @@ The same seed gives the same values in every Python version, because we only use
 stable, and nothing depends on ``hash`` or on the order of a set.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@
 An application that decodes a public key or a hash often copies it into an array without checking its length.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator

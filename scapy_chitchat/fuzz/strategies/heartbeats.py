@@ -7,8 +7,6 @@ have to be kept alive with a heartbeat every ``PULSE`` seconds, however long the
 part of the case: targets/pulse.py sends them, and findings/script.py writes them into a finding's script.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import NamedTuple
@@ -50,7 +48,7 @@ class Heartbeats(NamedTuple):
 
 
 def heartbeat_message(
-    members: Iterable[ChitchatId], heartbeat: int, known: Mapping[ChitchatId, NodeDigest] | None = None
+    members: Iterable[ChitchatId], heartbeat: int, known: Mapping[ChitchatId, NodeDigest] = frozendict()
 ) -> bytes:
     """Return a SynAck with a heartbeat for some members. It claims the highest version, so it asks for no keys.
 
@@ -58,7 +56,7 @@ def heartbeat_message(
     other members are listed too, with a heartbeat of 0 that isn't a sign of life.
     """
     digest = {member: entry(member, heartbeat, 0, MAX_U64) for member in members}
-    others = [structs.replace(other, heartbeat=0) for member, other in (known or {}).items() if member not in digest]
+    others = [structs.replace(other, heartbeat=0) for member, other in known.items() if member not in digest]
     complete = encode(syn_ack([*digest.values(), *others], ()))
     if len(complete) <= MAX_DATAGRAM:
         return complete

@@ -5,8 +5,6 @@ The receiver's last digest is part of the context. So a case is still determined
 context, and its messages are all you need to replay it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

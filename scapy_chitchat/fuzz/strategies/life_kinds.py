@@ -7,8 +7,6 @@ name, so adding a row is enough to have a new kind of member simulated, blamed a
 tests/recipe/life.diff.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Literal

@@ -4,8 +4,6 @@
 It targets chitchat's own handling of members. The life cycles that test an application are in life_kinds.py.
 """
 
-from __future__ import annotations
-
 from msgspec import structs
 
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, Draw

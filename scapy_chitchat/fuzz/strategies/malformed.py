@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Strategies with malformed messages: wrong lengths, odd compression, changed and missing bytes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from functools import cache

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Building blocks for the strategies: message records, with given or random contents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from scapy_chitchat.fuzz.strategies.draw import Draw
@@ -100,7 +98,7 @@ def ordinary_message(draw: Draw) -> Message:
     version = draw_version(draw)
     identities = draw.identities(4)
     digest = [entry(node, draw.below(100), draw.below(3), draw.below(10)) for node in identities]
-    delta = [op for node in draw.some(identities, 3) for op in section(node, key_values(draw, 5))]
+    delta = [*section(node, key_values(draw, 5)) for node in draw.some(identities, 3)]
     choice = draw.below(10)
     if choice < 3:
         return syn(draw, digest, version)

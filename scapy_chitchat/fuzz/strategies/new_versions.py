@@ -4,8 +4,6 @@
 All other strategies make V0 and V1, so that a new version changes none of their cases.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import structs

@@ -8,8 +8,6 @@ A node's list of partitions or peers changes whenever our members come and go. T
 value, which would be tested all over again.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

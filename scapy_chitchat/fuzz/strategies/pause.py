@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pauses in a case: a Pause is an item among the messages, and becomes the time between two packets in a capture."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

@@ -12,8 +12,6 @@ search/members.py fills in. For a node called node-0:
 The rows of LIFE_KINDS with ``refers_to`` say whom the placeholder stands for.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice

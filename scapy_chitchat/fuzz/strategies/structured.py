@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Strategies whose messages are well-formed: nodes can read them, and only their contents are hostile."""
 
-from __future__ import annotations
-
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, LENGTHS, Draw
 from scapy_chitchat.fuzz.strategies.messages import (
     ack,

@@ -5,8 +5,6 @@ The other strategies would find most of these by chance. Here, case N is always 
 random values. Two more traps are in malformed.py: messages truncated at every byte, and decompression bombs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, Draw
@@ -160,7 +158,7 @@ def _no_room_for_another_node(draw: Draw, fake_node: ChitchatId) -> Iterable[Mes
     """Yield many nodes with long node_ids, each with a key. An answer is full after the key of one node."""
     crowd = [ChitchatId(draw.characters(150), index, "127.66.9.8:9") for index in range(1, 221)]
     yield syn_ack(map(entry, crowd), ())
-    yield ack([op for node in crowd for op in section(node, [key_value(draw, 1)])])
+    yield ack([*section(node, [key_value(draw, 1)]) for node in crowd])
     yield syn(draw, ())
 
 

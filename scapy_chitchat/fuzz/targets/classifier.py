@@ -4,8 +4,6 @@
 Faults in a node that still works are left to the oracles. failures/catalogue.py lists both kinds.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

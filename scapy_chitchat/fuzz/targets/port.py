@@ -5,8 +5,6 @@ The port must be free before each start. After the node's first answer, the list
 process or one of its descendants. If it never has, we assume that a proxy listens for the node, as with Docker.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 import socket

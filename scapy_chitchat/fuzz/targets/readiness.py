@@ -14,8 +14,6 @@ Here ``late_keys`` becomes ``{"task:0=ready": 2.5}``. The same masking lets ``tr
 mentions ``01hx4k9z`` to the ID that the node has chosen this time.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping

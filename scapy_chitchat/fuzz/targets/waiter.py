@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sleeps, but wakes up early if the node crashes or the campaign runs out of time."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

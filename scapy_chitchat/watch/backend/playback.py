@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The position in a capture: playing, pausing and seeking. Nothing here waits or reads a clock."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The latest events, with the routine ones kept apart so that they can't crowd out the others."""
 
-from __future__ import annotations
-
 from scapy_chitchat.analysis.event_log import Entry, Log
 from scapy_chitchat.analysis.formatting.events import is_old_value
 from scapy_chitchat.cluster import Event

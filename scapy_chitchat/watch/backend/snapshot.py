@@ -4,8 +4,6 @@
 Snapshots take about a tenth of that thread's time. A larger cluster gets fewer, but the pause is never over a second.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import NamedTuple

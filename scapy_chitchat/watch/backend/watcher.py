@@ -8,8 +8,6 @@ what was known at that time. Only the time of a verdict can differ, by less than
 snapshot makes the engine judge earlier.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

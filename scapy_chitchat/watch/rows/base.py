@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a table is made of: columns, rows and cells."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

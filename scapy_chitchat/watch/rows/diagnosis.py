@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The table of problems."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from scapy_chitchat.analysis.formatting.events import when

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The table of members. Their conditions come from analysis/conditions, and their figures from the engine's state."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 from scapy_chitchat.analysis.conditions import MemberHistory

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The tables of a node's recent messages: the totals for each peer, and the messages exchanged with one of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

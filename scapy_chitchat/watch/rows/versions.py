@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The tables of a node's keys, and of how the versions of one key spread."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from math import inf
 
@@ -66,7 +64,7 @@ def keys(node: NodeState, clock: Clock, max_key_length: int) -> list[TableRow]:
 
 def propagation(versions: Iterable[Step], clock: Clock, names: NodeNames) -> list[TableRow]:
     """Return rows that show when each observer received these versions of a key, the latest version first."""
-    return [row for step in reversed(list(versions)) for row in _version_rows(step, clock, names)]
+    return [*_version_rows(step, clock, names) for step in reversed(list(versions))]
 
 
 def _version_rows(step: Step, clock: Clock, names: NodeNames) -> Iterator[TableRow]:

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the screens with tables have in common: the title, the status line, and the keys that act on a table."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from rich.text import Text

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The text at the top of the screen: a title with the verdict, and a summary of the ongoing problems."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rich.text import Text

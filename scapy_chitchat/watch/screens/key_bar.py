@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A screen that chooses which keys Textual's footer shows, so that the most useful ones fit on a narrow terminal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

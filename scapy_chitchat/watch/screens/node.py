@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The screens about one node: its keys, its peers, and the messages that it exchanged with one of them."""
 
-from __future__ import annotations
-
 from rich.text import Text
 
 from scapy_chitchat.analysis.formatting.nodes import key_count

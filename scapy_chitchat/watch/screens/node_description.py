@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The text above a node's keys: what its peers think of it, what it has been through, and its problems."""
 
-from __future__ import annotations
-
 from rich.text import Text
 
 from scapy_chitchat.analysis.conditions import MemberHistory
@@ -45,7 +43,7 @@ def evidence(node: NodeState, cluster: ClusterView, names: NodeNames, width: int
     if cluster.member_for(node) is None:
         return []
     ongoing = [problem for problem in cluster.problems if problem.until is None and node.node_id in problem.nodes]
-    items = [item for problem in ongoing for item in problem.evidence]
+    items = [*problem.evidence for problem in ongoing]
     lines = []
     for index, item in enumerate(items):
         lines += _paragraph("" if index else "evidence", names.within(item), colors.TEXT, width - _LABEL_WIDTH)

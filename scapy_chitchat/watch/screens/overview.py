@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The first screen: a cluster's ongoing problems, its members and its events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The screen with all of a cluster's problems, including past ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from textwrap import wrap
 
@@ -47,7 +45,7 @@ class Problems(TableScreen):
 
         selected_key = table.current.key if table.current else None
         selected = [problem for problem in cluster.problems if rows.key_of(problem) == selected_key]
-        paragraphs = [paragraph for problem in selected for paragraph in _describe(problem, clock, self.size.width)]
+        paragraphs = [*_describe(problem, clock, self.size.width) for problem in selected]
         self.details.show(Text("\n\n").join([*paragraphs, *self._about_the_capture(cluster)]))
 
     def clear_contents(self) -> None:
@@ -84,7 +82,7 @@ def _describe(problem: Problem, clock: Clock, width: int) -> Iterator[Text]:
     if problem.check:
         yield _section("What to do", [problem.check])
     if problem.evidence:
-        yield _section("Evidence", [line for item in problem.evidence for line in _bullet(item, width)])
+        yield _section("Evidence", [*_bullet(item, width) for item in problem.evidence])
 
 
 def _bullet(text: str, width: int) -> list[str]:

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The text at the bottom of the screen: what is wrong with the capture itself, and the state of the playback."""
 
-from __future__ import annotations
-
 from rich.text import Text
 
 from scapy_chitchat.util.text import counted, one_line, printable, without_middle

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The colours of the view, as Rich styles. All are in the 256-colour palette, so that most terminals can show them."""
 
-from __future__ import annotations
-
 from scapy_chitchat.analysis.conditions.status import Condition, Status
 from scapy_chitchat.diagnosis.problem import Severity
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The names under which a cluster's nodes appear on the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
@@ -18,9 +16,9 @@ _NARROWEST, _WIDEST = 20, 40
 class NodeNames(NamedTuple):
     """Turns node_ids and addresses into printable names that are short enough for the terminal."""
 
-    shortened: Mapping[str, str] = {}
+    shortened: Mapping[str, str] = frozendict()
     """The short form of each printable name that has one. The longest come first, as one may contain another."""
-    by_address: Mapping[str, str] = {}
+    by_address: Mapping[str, str] = frozendict()
     """The node_id at each address."""
 
     def of(self, node_id: str) -> str:
@@ -44,7 +42,7 @@ def names_for(state: ClusterState, all_states: Sequence[ClusterState], width: in
     max_length = max(_NARROWEST, min(width // 4, _WIDEST))
     shortened = _shortened(frozenset(node.node_id for node in state.nodes), max_length)
     # If an address has been reused, the last node with it wins.
-    nodes = [node for other in all_states if other is not state for node in other.nodes]
+    nodes = [*other.nodes for other in all_states if other is not state]
     nodes += sorted(state.nodes, key=lambda node: node.run == "current")
     return NodeNames(shortened, {as_in_packets(node.gossip_advertise_addr): node.node_id for node in nodes})
 

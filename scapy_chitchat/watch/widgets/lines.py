@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Lines of text that take up a known amount of space, so that they can't push anything else off the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from textwrap import wrap
 

@@ -5,8 +5,6 @@ Textual's DataTable would have to be refilled for each snapshot, and drawing hol
 engine. So this table lays out only its visible lines, and asks Textual to redraw just the ones that have changed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import cache

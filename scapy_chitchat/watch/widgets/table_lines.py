@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Lays out the lines of a table: its caption, its headings and its rows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 
@@ -63,7 +61,7 @@ def as_bar(line: Line, style: str, width: int) -> Line:
 
 def with_matches(line: Line, pattern: re.Pattern[str]) -> Line:
     """Highlight the matches of a search in a line."""
-    return [piece for text, style in line for piece in _split_at_matches(text, style, pattern)]
+    return [*_split_at_matches(text, style, pattern) for text, style in line]
 
 
 def _split_at_matches(text: str, style: str, pattern: re.Pattern[str]) -> Iterator[tuple[str, str]]:

@@ -10,8 +10,6 @@ becomes one field_t. For example, a digest entry's heartbeat becomes::
 To see the whole output, run ``scapy-chitchat wireshark build --source FILE``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -50,7 +48,7 @@ _MEMBER_ORDER = (
 
 def placeholders(tables: Tables) -> dict[str, str]:
     """Return the C source that replaces each placeholder, such as ``@FIELDS@``, in the handwritten files."""
-    fields = [field for layer in (*tables.items, *tables.messages) for field in layer.fields.values()]
+    fields = [*layer.fields.values() for layer in (*tables.items, *tables.messages)]
     lists = {field.name: field for field in fields if isinstance(field, specs.ListField)}
     return {
         # What the plugin registers with Wireshark: value names, fields, and the subtrees that users can expand.

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Build the dissector in C as a plugin for the installed Wireshark."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -54,7 +52,7 @@ def _libraries(command_prefix: Sequence[str]) -> list[str]:
 
 def _run(command: Sequence[str]) -> str:
     """Return a command's output. If it fails, raise CannotBuildError with its first error message."""
-    process = subprocess.run(command, capture_output=True, text=True)
+    process = subprocess.run(command, capture_output=True, text=True, errors="replace")
     if process.returncode == 0:
         return process.stdout.strip()
     lines = process.stderr.splitlines()

@@ -10,8 +10,6 @@ field called ``status``, that is roughly::
     at = at + 1
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from scapy_chitchat.wireshark.lua.scope import Scope, value_variable

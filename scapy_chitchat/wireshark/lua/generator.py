@@ -5,8 +5,6 @@
 with Wireshark, and ``layers`` has a function that dissects each layer (see functions.py).
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ The value of a field called ``port`` goes into the variable ``port``, and its of
 takes time, so the generated code only sets the variables that something uses.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.wireshark.lua.source import KEYWORDS
 from scapy_chitchat.wireshark.model.names import snake_case
 from scapy_chitchat.wireshark.model.specs import Address, Condition, Enumeration, LayerSpec, Number, ValueField

@@ -5,8 +5,6 @@ The Lua generator turns those records into one function per layer, and the C gen
 why you can add a field, a delta operation or a message type to the layers without touching either dissector.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from string import Formatter
 
@@ -46,7 +44,7 @@ class Tables:
         self.bodies = {value: self._message_spec(layer) for value, layer in structure.bodies.items()}
         self.messages = [self._message_spec(layer) for layer in structure.messages]  # the header and the bodies
         self.items = [self._item_spec(layer) for layer in structure.items]  # nested items come first
-        self.fields = [field for layer in (*self.messages, *self.items) for field in layer.fields.values()]
+        self.fields = [*layer.fields.values() for layer in (*self.messages, *self.items)]
 
     def codes(self) -> list[str]:
         """Return the finding codes that the fields declare, such as ``bad-tag``."""
@@ -83,7 +81,7 @@ class Tables:
             default_summary=_default_summary(layer, fields),
             inherited_keys=self._inherited_keys(layer),
             carried_fields=tuple(field for field in carried if isinstance(field, specs.ValueField)),
-            carried_keys=tuple(key for item in section_items for key in self._inherited_keys(item).values()),
+            carried_keys=tuple(*self._inherited_keys(item).values() for item in section_items),
         )
 
     def _inherited_keys(self, item: Layer) -> dict[str, str]:

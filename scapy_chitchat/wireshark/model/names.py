@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Names of layers and fields as display filters and labels spell them."""
 
-from __future__ import annotations
-
 import re
 
 from scapy.packet import Packet

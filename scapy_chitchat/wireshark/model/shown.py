@@ -7,8 +7,6 @@ Wireshark needs to know every field before it reads the first packet. ``ShownFie
     ShownField(type="uint16", name="chitchat.node_digest.port", label="Port", meaning="The UDP port that ...")
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ A *key* is the identifier under which the generated code registers a field with 
 unique across the protocol. A *finding code*, such as ``bad-tag``, identifies a problem that the dissector reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -109,7 +107,7 @@ class ListField(FieldSpec):
     @property
     def item_keys(self) -> list[str]:
         """The keys of everything that Wireshark can show for an item in this list."""
-        return [key for item in self.items for key in item.shown_keys]
+        return [*item.shown_keys for item in self.items]
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,6 @@
 A layer is either a *message* layer (the header or a body) or an *item* in a list, such as NodeDigest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from scapy.fields import AnyField, ConditionalField, Emph, Field
@@ -56,7 +54,7 @@ class Structure:
 
     def carried_fields(self, opener: Layer) -> list[BareField]:
         """Return the fields of ``opener`` that the other items in its section inherit (see ``ItemSpec``)."""
-        names = {name for field in self._lists if field.section is opener for name in field.carried}
+        names = {*field.carried for field in self._lists if field.section is opener}
         return [field for field in bare_fields(opener) if field.name in names]
 
 
@@ -109,7 +107,7 @@ def _wire_layer(layer: type[Packet]) -> Layer:
 
 def _selector(header: type[Packet]) -> str | None:
     """Return the name of the header field that selects the body's layer, or None if there is no body."""
-    names = sorted({name for binding, _ in header.payload_guess for name in binding})
+    names = sorted({*binding for binding, _ in header.payload_guess})
     if len(names) > 1:
         raise CannotDescribeError(f"{header.__name__}: more than one field selects the next layer: {names}")
     return names[0] if names else None

@@ -18,8 +18,6 @@ with every message that they can tell apart. Take this one::
 Nothing here relies on samples. If a function uses the message in a way that we can't record, we don't translate it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -14,10 +14,8 @@ and returns the Lua expression for it, which is one of these:
 The finished file has the declarations, then reading.lua, one function per layer, and finally message.lua.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -61,9 +59,9 @@ class Ports:
 
     udp: Sequence[int] = ()
     tcp: Sequence[int] = ()
-    one_way_udp: Mapping[int, str] = field(default_factory=dict)
+    one_way_udp: Mapping[int, str] = frozendict()
     """The UDP ports that are only bound in one direction, each with "sport" or "dport"."""
-    one_way_tcp: Mapping[int, str] = field(default_factory=dict)
+    one_way_tcp: Mapping[int, str] = frozendict()
     """The TCP ports that are only bound in one direction, each with "sport" or "dport"."""
 
 

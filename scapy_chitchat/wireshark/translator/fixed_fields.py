@@ -8,8 +8,6 @@ If a field inherits both from a class that we know, we can translate it.
 The answer is a Shape. For an XLEShortField, say, it is a little-endian ``uint16`` of 2 bytes, read by ``unsigned_le``.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Mapping, Sequence

@@ -10,8 +10,6 @@ A field that can't be translated gets a Note. If we know its size but not its va
 If we don't know its size either, we can't find the next field, so the rest of the layer is shown as bytes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

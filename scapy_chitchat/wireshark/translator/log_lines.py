@@ -6,8 +6,6 @@ the function could also compare it. A stand-in only allows one if the bytecode p
 call then turns out to be a log line.
 """
 
-from __future__ import annotations
-
 import builtins
 import dis
 import logging

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Collects the names of layers, fields and values in a dissector."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from itertools import chain, count

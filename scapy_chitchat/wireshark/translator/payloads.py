@@ -12,8 +12,6 @@ For example, with ``bind_layers(Header, Ping, kind=1)`` and an ``extract_padding
     end
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ A Probe isn't a subclass of bytes, because C code can read those without our kno
 contents are an index, a short slice and its length.
 """
 
-from __future__ import annotations
-
 import builtins
 import operator
 import struct

@@ -6,8 +6,6 @@ express in Lua, and raises UnreadableError for everything else, rather than let 
 A stand-in can't intercept ``type()`` or ``is``. For those, see watching.py and ``caller_uses_is``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -16,8 +16,6 @@ function again for each answer that we haven't tried. For ``lambda pkt: 4 if pkt
 Anything that needs the real value, such as ``int(pkt.size)`` or a dict lookup, raises UnreadableError.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ with a TypeError. But the function may catch those errors and return a fallback,
 may also use ``type(x)`` or ``x is True``, which no object can intercept. Python's debugger hook lets us see all that.
 """
 
-from __future__ import annotations
-
 import dis
 import sys
 import threading
@@ -24,7 +22,7 @@ PATCH_LOCK = threading.RLock()
 
 _CONSTANT_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
 
-_UNKNOWN = object()
+_UNKNOWN = sentinel("_UNKNOWN")
 """The value of an operand that is a stand-in, or that could be one."""
 
 

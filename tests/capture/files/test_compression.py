@@ -4,7 +4,9 @@
 import bz2
 import gzip
 import lzma
+import re
 import struct
+import subprocess
 import sys
 import tracemalloc
 import zlib
@@ -17,6 +19,7 @@ from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.files import compression
 from scapy_chitchat.capture.files.sources import MAX_COMPRESSION_LAYERS
 from tests.support.capture_files import START_SECONDS, pcap_bytes, pcap_header
+from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.small_captures import SlowPipe, frames_and_error, frames_in
 
 
@@ -108,11 +111,15 @@ def test_compression_may_be_nested_up_to_max_compression_layers():
         frames_in(gzip.compress(data))
 
 
-def test_lz4_capture_without_the_lz4_package_says_what_to_install(monkeypatch):
-    compressed = compress_with_lz4(CAPTURE)
-    monkeypatch.setitem(sys.modules, "lz4.frame", None)
-    with pytest.raises(CaptureError, match=r"compressed with lz4: run .*pip install .*lz4"):
-        frames_in(compressed)
+def test_lz4_capture_without_the_lz4_package_says_what_to_do():
+    """This needs a new process, because a lazy import is only resolved once."""
+    script = "import sys; sys.modules['lz4'] = None; from scapy_chitchat.cli import main; main()"
+    command = [sys.executable, "-c", script, "read", UNUSUAL_CAPTURES / "lt1-eth4.pcap.lz4"]
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode == 1
+    assert re.search(
+        r"compressed with lz4: run .*pip install .*lz4 to read it, or unpack it with lz4 -d", result.stderr
+    )
 
 
 @pytest.mark.parametrize(

@@ -129,7 +129,7 @@ def test_cause_of_describes_any_storage_error_in_one_line(error, cause):
     assert cause_of(error) == cause
 
 
-def test_remote_folder_includes_a_capture_whose_first_compressed_block_is_large(base_url, tmp_path):
+def test_remote_folder_includes_an_lz4_capture_whose_first_compressed_block_is_large(base_url, tmp_path):
     lz4 = pytest.importorskip("lz4.frame")
     noise = [random.Random(seed).randbytes(50_000) + bytes(5000) for seed in range(40)]
     path = write_datagrams(tmp_path / "gossip.1.lz4", [SYN, *noise])

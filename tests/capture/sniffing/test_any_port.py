@@ -13,6 +13,7 @@ from scapy.layers.inet6 import IPv6ExtHdrFragment, fragment6
 from scapy.layers.l2 import Dot1AD, Dot1Q
 from scapy.sendrecv import sniff, sr1
 from scapy.utils import rdpcap
+lazy from scapy.supersocket import L3RawSocket  # Windows doesn't have it
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, read_messages
 from scapy_chitchat.capture import CaptureFile
@@ -107,8 +108,6 @@ def test_commands_that_feed_a_program_or_raise_alerts_keep_the_usual_ports(lab, 
 @needs_peer
 @pytest.mark.usefixtures("private_network")
 def test_real_nodes_on_an_unusual_port_need_no_options(tmp_path, monkeypatch):
-    from scapy.supersocket import L3RawSocket  # Windows doesn't have it
-
     monkeypatch.setattr(conf, "L3socket", L3RawSocket)
     path = tmp_path / "gossip.pcapng"
     first = {"version": NEWEST, "node_id": "first", "listen": f"127.0.0.1:{PORT}"}

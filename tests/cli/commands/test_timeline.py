@@ -214,6 +214,6 @@ def test_narrow_terminal_wraps_sentences_under_their_own_column():
 def test_not_ready_is_yellow_and_an_old_value_is_dim():
     capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
     output = printed_by_command("timeline", "--key", "readiness", capture, columns=200, no_color="")
-    lines = output.replace("\x1b[0m", "").splitlines()  # older versions of Rich reset the style on the next line
+    lines = output.splitlines()
     assert {line[:4] for line in lines if "old value" in line} == {"\x1b[2m"}
     assert {line[:5] for line in lines if '= "NOT_READY"' in line and "old value" not in line} == {"\x1b[33m"}

@@ -14,6 +14,10 @@ from scapy_chitchat.fuzz.strategies.pause import Pause
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.folders import file_size_limit, folder_contents
 from tests.support.fuzzing import sample_finding
+lazy from scapy_chitchat.export.distributed.capture_parts import Captures
+lazy from scapy_chitchat.export.distributed.plan import ExportPlan
+lazy from scapy_chitchat.export.distributed.store import Store
+lazy from scapy_chitchat.export.distributed.tasks import Work
 
 
 @pytest.fixture(autouse=True)
@@ -110,17 +114,11 @@ def test_export_force_removes_partitions_that_it_has_emptied(run_in_folder):
 
 
 def test_store_clear_deletes_only_the_exported_tables(old_partition):
-    from scapy_chitchat.export.distributed.store import Store
-
     Store("out").clear()
     assert set(os.listdir(old_partition)) == USER_FILES
 
 
 def test_new_export_plan_deletes_only_its_own_part_files():
-    from scapy_chitchat.export.distributed.capture_parts import Captures
-    from scapy_chitchat.export.distributed.plan import ExportPlan
-    from scapy_chitchat.export.distributed.tasks import Work
-
     parts = create_files(Path("out/_parts"), ["rows-000001", "rows-of-mine.txt"])
     captures = Captures(files=(str(THREE_NODES_PCAP),), begins=())
     ExportPlan(Work(captures, folder="out", kind="jsonl", tables=(), settings=Settings()), anew=True)

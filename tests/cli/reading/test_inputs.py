@@ -81,7 +81,7 @@ def run_on(command, files, output, *, flags=(), stdin=b""):
         if command == "fuzz run":
             node, _ = stack.enter_context(mock_node("prod"))
         if command == "watch":
-            stack.enter_context(patch("scapy_chitchat.watch.app.WatchApp", HeadlessWatchApp))
+            stack.enter_context(patch("scapy_chitchat.cli.commands.watch.WatchApp", HeadlessWatchApp))
             stack.enter_context(patch("scapy_chitchat.cli.commands.watch._has_terminal", return_value=True))
             stack.enter_context(patch("scapy_chitchat.cli.commands.watch._moved_input", return_value="-"))
         arguments = [word.format(output=output, node=node) for word in EXTRA_ARGUMENTS.get(command, "").split()]

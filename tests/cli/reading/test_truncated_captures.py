@@ -17,6 +17,7 @@ from scapy_chitchat.util.times import Clock
 from tests.support.capture_files import pcap_header, pcap_record_at
 from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
+lazy from scapy_chitchat.watch import rows
 
 BLAME = re.compile(r"refused|invalid|could not be decoded")
 MISSING_VALUE = re.compile(r"\b(?:None|UNSET|undefined)\b")
@@ -125,7 +126,6 @@ def test_report_counts_truncated_messages_as_valid_and_at_their_wire_size(captur
 
 def test_watch_shows_truncated_messages_as_valid_and_at_their_wire_size(capture_pair):
     pytest.importorskip("textual")
-    from scapy_chitchat.watch import rows
 
     def first_conversation(path):
         messages = list(read_messages(path))

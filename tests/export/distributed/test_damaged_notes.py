@@ -23,7 +23,7 @@ CONTENTS = {
 def export(folder, *options, interrupt_after=None):
     connection = nullcontext((InlineExecutor(interrupt_after), lambda: 2))
     with pytest.MonkeyPatch.context() as monkeypatch:
-        monkeypatch.setattr("scapy_chitchat.export.distributed.dask.dask", lambda *arguments: connection)
+        monkeypatch.setattr("scapy_chitchat.cli.commands.export_distributed.dask", lambda *arguments: connection)
         return run("export", "--scheduler", "local", RELEASED_FOLDER / "ring", "-o", folder, *options)
 
 

@@ -5,8 +5,6 @@
 also duplicates, shuffles, truncates and alters them. The result is meaningless, and an engine only has to survive it.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

@@ -6,8 +6,6 @@ another version that the engine should have known about. But a node may have mov
 has a version above the max_version that the engine shows, the key-value is counted as ``later`` instead.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping

@@ -5,8 +5,6 @@ The judge uses the summary to tell whether an engine could have known something.
 messages, and on the truth about which node had each address.
 """
 
-from __future__ import annotations
-
 import bisect
 import random
 from collections import defaultdict

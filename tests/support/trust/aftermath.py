@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Random stories in which someone only starts to capture, on one host, after a node has died or a rollout has ended."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -5,8 +5,6 @@ Each method takes a complete ``Recording``, and returns the ``Capture`` that a u
 seeded, so a method always gives the same frames.
 """
 
-from __future__ import annotations
-
 import random
 import socket
 from collections import deque

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Judges a report's chart of the members by what really happened in its story, without looking at the diagnosis."""
 
-from __future__ import annotations
-
 from math import inf
 
 from tests.support.trust.judge import MARGIN, QUIET, overlap

@@ -5,8 +5,6 @@ The judge only trusts the nodes' own lists of live members. A faulty node is bac
 each other alive. Until then, some critical alert has to keep firing, and soon afterward none may.
 """
 
-from __future__ import annotations
-
 from itertools import product
 from math import inf
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Reads and changes recorded frames, which are IPv4 in Ethernet. The functions return new frames."""
 
-from __future__ import annotations
-
 import struct
 
 from scapy_chitchat.net.packets import checksum

@@ -6,8 +6,6 @@ of a verdict if it could have that effect on those nodes at that time. Each func
 of one kind.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cached_property

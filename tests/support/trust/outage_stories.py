@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Stories whose faults last long enough to test who gets paged. Those in stories.py are mostly over too soon."""
 
-from __future__ import annotations
-
 from itertools import chain, repeat
 from math import inf
 

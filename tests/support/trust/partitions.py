@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Stories about partitions whose sides come back one by one, and a judge of the ``split`` events in ``timeline``."""
 
-from __future__ import annotations
-
 from itertools import product
 
 from tests.support.trust.stories import EPOCH, WARM_UP, Incident, Story

@@ -5,8 +5,6 @@ The judge only trusts the nodes' own lists of live members. A fault is over once
 alive, and if one node considers another alive, that node's messages are getting through.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import product
 from math import inf

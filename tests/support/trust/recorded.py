@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs the commands on a recording as a user would, and compares their output with what really happened."""
 
-from __future__ import annotations
-
 import io
 import json
 import socket

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs a story on real nodes in simulated time, and writes captures of the result."""
 
-from __future__ import annotations
-
 import json
 import socket
 import struct

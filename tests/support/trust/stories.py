@@ -6,8 +6,6 @@ A story has up to two faults, which may repeat and overlap, and may also have ro
 in seconds from the start of the simulation.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 from math import inf

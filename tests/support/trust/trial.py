@@ -5,8 +5,6 @@ stories.py invents a cluster and its faults, simulation.py runs it on real nodes
 other modules in this folder do a similar job for recordings of real processes, starting from recorded.py.
 """
 
-from __future__ import annotations
-
 import html
 import json
 import random

@@ -5,8 +5,6 @@ Truncation may cost a verdict. But it must never give an all-clear for a fault, 
 doesn't have. Nor may it cost a fault if nothing was cut during that fault or shortly before it.
 """
 
-from __future__ import annotations
-
 import json
 from math import inf
 

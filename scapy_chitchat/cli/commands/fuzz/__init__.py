@@ -4,8 +4,6 @@
 options.py has the options that choose the cases, and node_options.py those for testing a node.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.cli.declarations import Group
 
 GROUP = Group(

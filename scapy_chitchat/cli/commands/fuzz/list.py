@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``scapy-chitchat fuzz list``: prints the strategies."""
 
-from __future__ import annotations
-
 from scapy_chitchat.cli.declarations import Command
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES

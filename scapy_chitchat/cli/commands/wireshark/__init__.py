@@ -4,8 +4,6 @@
 Each command has a module: read install.py first. files.py has the functions that they share.
 """
 
-from __future__ import annotations
-
 from scapy_chitchat.cli.declarations import Group
 
 GROUP = Group(

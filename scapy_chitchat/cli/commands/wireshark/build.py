@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """``scapy-chitchat wireshark build``: build the dissector in C as a plugin."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

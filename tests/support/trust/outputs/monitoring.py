@@ -5,8 +5,6 @@ The exporter is scraped on the story's own clock. Some alerts wait for longer th
 endings: everything stays as it was in the last minute, the traffic stops, or the exporter stops.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from unittest.mock import Mock
 

@@ -5,8 +5,6 @@ Each function in ``CHECKS`` yields the mistakes of one kind. The lower charts la
 so they are only checked for the nodes that had a single one.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from bisect import bisect_left
