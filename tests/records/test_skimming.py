@@ -70,6 +70,11 @@ def test_block_that_only_nodes_can_decompress_makes_the_outcome_unknown():
     assert skim_delta(block_of(NODE), unreadable_block()).outcome is SkimOutcome.UNKNOWN
 
 
+def test_disputed_block_stays_disputed_if_the_second_look_fails_differently():
+    frame_without_last_block = bytes.fromhex("28b52ffd 2000 040000")
+    assert skim_delta(compressed_block(frame_without_last_block)).outcome is SkimOutcome.DISPUTED
+
+
 def test_corrupt_block_that_another_libzstd_might_accept_is_disputed():
     valid_headers = frame_start(size=100, packed=30)
     corrupt_block = compressed_block(valid_headers.ljust(30, b"\x02"))
