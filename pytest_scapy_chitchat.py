@@ -9,13 +9,8 @@ import os
 import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 lazy import pytest
-
-# pytest looks at every name in a plugin, which would resolve a lazy import of the package.
-if TYPE_CHECKING:
-    from scapy_chitchat.testing.node import NodeUnderTest
 
 NAME = "chitchat_node"
 """The name of the fixture, the marker and the ini option."""
@@ -51,7 +46,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
     class Fixtures:
         @pytest.fixture
-        def chitchat_node(self, request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
+        def chitchat_node(self, request: pytest.FixtureRequest) -> Iterator[object]:
             """Start a fresh node for each test, using the command from the marker, --chitchat-node or the ini file."""
             yield from _running_node(request)
 
@@ -114,7 +109,8 @@ def _with_paths_attached(arguments: Sequence[str]) -> list[str]:
     return attached
 
 
-def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
+def _running_node(request: pytest.FixtureRequest) -> Iterator[object]:
+    # These can't be lazy imports, because pytest looks at every name in a plugin, which would resolve them.
     from scapy_chitchat.fuzz.process import TargetDownError
     from scapy_chitchat.testing.node import NodeUnderTest
 

@@ -70,7 +70,7 @@ def test_block_that_only_nodes_can_decompress_makes_the_outcome_unknown():
     assert skim_delta(block_of(NODE), unreadable_block()).outcome is SkimOutcome.UNKNOWN
 
 
-def test_disputed_block_stays_disputed_if_the_second_look_fails_differently():
+def test_disputed_block_stays_disputed_if_lenient_decompression_fails_differently():
     frame_without_last_block = bytes.fromhex("28b52ffd 2000 040000")
     assert skim_delta(compressed_block(frame_without_last_block)).outcome is SkimOutcome.DISPUTED
 
