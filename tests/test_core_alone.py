@@ -28,7 +28,7 @@ def output_of_command(*words, folder=None):
     ("words", "expected"),
     [
         (["--help"], "diagnose"),
-        (["read", "--summary", "--since", "+1", "--key", "jobs", GUIDE], "SynAck"),
+        (["read", "--summary", "--since", "+1", "--key", "jobs", "--cluster-id", "demo", GUIDE], "SynAck"),
         (["anonymize", GUIDE, "-o", "public.pcapng"], "Messages written"),
         (["replay", "--to-loopback", "-w", "moved.pcapng", GUIDE], "written"),
         (["fuzz", "list"], "mutation"),

@@ -24,11 +24,12 @@ from typing import NamedTuple, TextIO
 
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, Frame
 from scapy_chitchat.capture.address_owners import AddressOwners, Names
+from scapy_chitchat.capture.cluster_ids import ClusterFinder
 from scapy_chitchat.capture.datagrams import bundled, unbundled
 from scapy_chitchat.capture.owner_clues import Clues, clues_in
 from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cli.common import complain, hush_scapy, prepare_streams, worker_errors
-from scapy_chitchat.cli.options.message_filters import Selection, cluster_finder
+from scapy_chitchat.cli.options.message_filters import Selection
 from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
 from scapy_chitchat.records.outlines import excess_growth
@@ -167,7 +168,7 @@ def _batches(
 
     Each batch is appended to ``unprinted`` as soon as it is started, so that no error is lost if we stop early.
     """
-    cluster_of = cluster_finder() if options.cluster else None
+    cluster_of = ClusterFinder().cluster_of if options.cluster else None
     batch = DatagramBatch()
     unprinted.append(batch)
 
@@ -253,7 +254,7 @@ class BatchPrinter:
 
 
 def _prepared_finder[Found](found: list[Found]) -> Callable[[CapturedMessage], Found]:
-    """Return a stand-in for ``cluster_finder()`` or ``name_finder()`` that hands out the main process's results.
+    """Return a stand-in for a ``Selection``'s ``cluster_of`` or ``names_of`` that hands out the main process's results.
 
     It doesn't need to look at the message, because ``Selection.keeps`` asks exactly once per message, in order.
     """

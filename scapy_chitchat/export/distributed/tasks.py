@@ -78,9 +78,9 @@ def walk(work: Work, number: int) -> None:
     """Read part ``number`` of the captures, and save what the next part needs: its beginning, and known clusters."""
     with _ONE_AT_A_TIME:
         part = CapturePart(work.captures, place_before(work, number))
-        exchanges = part.place.exchanges
+        cluster_finder = part.place.cluster_finder
         for message in part:
-            exchanges.cluster_of(message)  # called for its side effect: it learns which cluster each address is in
+            cluster_finder.cluster_of(message)  # called for its side effect: it learns which cluster each address is in
         store = Store(work.folder)
         store.write(notes.path(notes.PLACE, number + 1), pickle.dumps(part.place))
         store.write(notes.path(notes.WALK, number), b"")
@@ -93,7 +93,7 @@ def export_messages(work: Work, number: int) -> None:
         place = part.place
         columns = Columns(work.tables_of_messages)
         for message in part:
-            columns.add(place.messages, message, place.exchanges.cluster_of(message))
+            columns.add(place.messages, message, place.cluster_finder.cluster_of(message))
             if columns.is_full:
                 writer.take(columns)
         _check(work, part, number)

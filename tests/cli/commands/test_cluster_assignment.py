@@ -60,6 +60,17 @@ def test_read_cluster_filter_selects_the_replies_to_that_clusters_syns(two_clust
         assert Counter(message["type"] for message in messages) == expected
 
 
+def test_read_cluster_filter_follows_addresses_that_move_to_another_cluster(tmp_path):
+    datagrams = [
+        (encode(Syn(cluster_id="beta")), ALPHA_1, ALPHA_2),
+        (encode(Syn(cluster_id="alpha")), ALPHA_1, BETA_1),
+        (encode(Syn(cluster_id="alpha")), ALPHA_2, BETA_1),
+        (encode(SynAck()), ALPHA_2, ALPHA_1),  # its Syn wasn't captured
+    ]
+    capture = write_payloads(tmp_path / "moved.pcap", datagrams)
+    assert [message["frame"] for message in json_output_of("read", "--cluster", "alpha", capture)] == [2, 3, 4]
+
+
 def test_export_assigns_replies_to_the_cluster_of_their_syn(two_clusters, tmp_path):
     output_of("export", "--tables", "messages", two_clusters, "-o", tmp_path / "tables")
     counts = {}
