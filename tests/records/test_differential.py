@@ -27,7 +27,7 @@ from tests.support.debug_text import parse, to_debug_form
 from tests.support.layer_values import layer_values
 from tests.support.peers import Oracle
 from tests.support.programs import needs_peer
-from tests.support.releases import NEWEST
+from tests.support.releases import NEWEST, RELEASES
 from tools import differential, mutations
 
 pytestmark = pytest.mark.long
@@ -48,6 +48,15 @@ def test_decode_agrees_with_real_nodes_on_mutated_messages():
     assert tally.reencoded[NEWEST] > count / 4
     assert tally.outcomes["taken"] > count / 3
     assert len(tally.outcomes) > 15
+
+
+@needs_peer
+@pytest.mark.parametrize("release", RELEASES)
+def test_only_0_9_accepts_a_key_with_version_0(release):
+    message = Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), KeyValueOp(key="k", version=0)])
+    with Oracle(release) as oracle:
+        (answer,) = oracle.ask([bytes(message)])
+    assert answer["ok"] == (release == "0.9")
 
 
 def test_records_and_layers_agree_on_mutated_messages():
