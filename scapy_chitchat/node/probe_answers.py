@@ -11,6 +11,7 @@ doesn't know, so we only list those in its latest digest, and those in the delta
 forgotten them yet: a node stops listing a dead member halfway through the grace period, and only forgets it at the end.
 """
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -63,7 +64,7 @@ class _KnownMember:
 
     def take_entry(self, entry: NodeDigest) -> None:
         if entry.max_version < self.told_up_to:  # it has restarted with the same generation_id
-            self._forget_key_values()
+            self.forget_key_values()
         if entry.max_version > self.max_version:
             self.stuck = False  # the oversized value may have been overwritten
         self.heartbeat, self.max_version = entry.heartbeat, entry.max_version
@@ -85,7 +86,7 @@ class _KnownMember:
         """Add the key-values from the member's section of a delta. Return True if something in it was new."""
         opening = section.node
         if self.is_reset_by(opening):
-            self._forget_key_values()
+            self.forget_key_values()
         if opening.from_version_excluded > self.told_up_to:
             return False  # a gap
         before = self.told_up_to
@@ -99,7 +100,7 @@ class _KnownMember:
         self.max_version = max(self.max_version, self.told_up_to)
         return self.told_up_to > before
 
-    def _forget_key_values(self) -> None:
+    def forget_key_values(self) -> None:
         self.ops.clear()
         self.told_up_to = self.last_gc_version = 0
 
@@ -146,6 +147,8 @@ class CollectedAnswers:
         self._must_list_omitted = False
         self.has_digest = False
         """True if the node has sent a digest, and not only key-values."""
+        self.entries: Mapping[ChitchatId, NodeDigest] = frozendict()
+        """The latest digest, by member."""
         self._members: dict[ChitchatId, _KnownMember] = {}
 
     def take_answer(self, message: SynAck | Ack) -> bool:
@@ -154,6 +157,7 @@ class CollectedAnswers:
             self.has_digest = True
             # Drop the members that the node no longer lists, so that our next request can't bring them back.
             self._members = {id_of(entry): self._get_or_add(entry) for entry in message.digest}
+            self.entries = {id_of(entry): entry for entry in message.digest}
             for entry in message.digest:
                 self._get_or_add(entry).take_entry(entry)
         has_new_data = False
@@ -189,6 +193,22 @@ class CollectedAnswers:
             return False
         self._get_or_add(first.node).stuck = True
         return True
+
+    def skip_stuck_members(self) -> set[ChitchatId]:
+        """Give up on the missing changes of the stuck members, so that we get later ones. Return those members."""
+        stuck = [known for known in self._members.values() if known.stuck and not known.is_complete]
+        for known in stuck:
+            known.told_up_to, known.stuck = known.max_version, False
+        return {known.identity for known in stuck}
+
+    def forget_keys(self, members: Iterable[ChitchatId]) -> None:
+        """Make the next request ask for all the keys of these members."""
+        for member in members:
+            self._members[member].forget_key_values()
+
+    def keys_of(self, member: ChitchatId) -> Mapping[str, KeyValueOp]:
+        """Return the latest change to each key of a member, by key."""
+        return self._members[member].ops if member in self._members else frozendict()
 
     @property
     def has_more_to_fetch(self) -> bool:

@@ -30,6 +30,14 @@ class BitRate(Pace):
 _HEADER_BYTES = 14 + 20 + 8  # Ethernet, IPv4 and UDP, which tcpreplay also counts toward a bit rate
 
 
+def pace_of(speed: float | None, rate: float | None, asap: bool, max_gap: float | None, *, each: bool) -> Pace:
+    """Return the pace for these settings. With ``each``, the capture's timing is ignored by default."""
+    wants_timing = speed is not None or rate is not None or max_gap is not None
+    if each and not wants_timing:
+        return Pace(asap=True)
+    return Pace(1.0 if speed is None else speed, rate, asap, max_gap)
+
+
 def check_timing(
     pace: Pace, loop: int, seconds: float | None, *, no_window: bool = False, as_options: bool = False
 ) -> None:
