@@ -37,7 +37,14 @@ INSTALLATION = re.compile(r"python3 -m venv \.venv && \.venv/bin/pip install [^&
 TEST_COMMAND = "-m pytest -n auto"
 NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay\b|\bfuzz\b|findings/")
 UNTIL_CTRL_C = "# until Ctrl-C"
-OTHER_GOOD_EXIT_CODES = {"diagnose": 3, "fuzz run": 1, "fuzz reproduce": 1, "fuzz minimize": 1, "sudo timeout": 124}
+OTHER_GOOD_EXIT_CODES = {
+    "diagnose": 3,
+    "diff ": 1,
+    "fuzz run": 1,
+    "fuzz reproduce": 1,
+    "fuzz minimize": 1,
+    "sudo timeout": 124,
+}
 """These commands can also exit with this code when they work, for example because they found a problem."""
 FAKE_SUDO = '#!/bin/sh\nPATH=/usr/sbin:/usr/bin:/sbin:/bin SUDO_UID=$(id -u) exec "$@"\n'
 """Like the real sudo, it drops the virtual environment from PATH, and says who called it."""
