@@ -5,6 +5,7 @@
     a saved finding                        replayed on fresh nodes, as by ``fuzz reproduce``
     the test's own, with live members      replayed in the same way, starting with the running node
     the test's own, with pauses            sent by the campaign, and again at the end with longer pauses
+    the test's own, reusing a version      sent by the campaign, and again at the end to a fresh node
     anything else                          sent by the campaign
 
 A replay with live members doesn't check the node's state, so if there are oracles, the campaign sends that case too.
@@ -41,6 +42,7 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.fuzz.workflows.reproduction import target_for, try_again
 from scapy_chitchat.testing.given_cases import GIVEN, as_finding, given_case, simulated_members
+from scapy_chitchat.testing.reused_versions import VersionHistory
 from scapy_chitchat.util.text import printable
 
 # When the node fails a test, pytest should show the user's test and the node's panic rather than this module's source.
@@ -50,8 +52,10 @@ __tracebackhide__ = methodcaller("errisinstance", (AssertionError, TargetDownErr
 class GivenRun:
     """Runs a test's cases against the campaign's target, and counts them in the campaign's progress."""
 
-    def __init__(self, campaign: Campaign) -> None:
+    def __init__(self, campaign: Campaign, versions: VersionHistory | None) -> None:
+        """``versions``: what the test's earlier cases have sent, or None if no case may get a fresh node."""
         self._campaign = campaign
+        self._versions = versions
         self._target = campaign.target
 
     def run(self, cases: Iterable[CampaignFinding | Case]) -> None:
@@ -65,20 +69,39 @@ class GivenRun:
         This is a generator so that both kinds run in the test's order, and so that the campaign can stop at a failure.
         """
         to_repeat_slowly = []
+        to_repeat_alone = []
         for case in cases:
             if isinstance(case, CampaignFinding):
                 self._replay_finding(case)
-            elif self._needs_member_replay(case):
-                finding = as_finding(case.messages, self._target)
-                if self._target.oracles:
-                    yield case
-                self._replay_members(finding)
-            else:
-                if _needs_slow_repeat(case):
-                    to_repeat_slowly.append(case.messages)
-                yield case
+                continue
+            for_fresh_node = self._note_versions(case)
+            if _needs_slow_repeat(case) and not self._needs_member_replay(case):
+                to_repeat_slowly.append(case.messages)  # that repeat has new members, so the node does read it
+            elif for_fresh_node:
+                to_repeat_alone.append(for_fresh_node)
+            yield from self._replay_members_or_yield(case)
         for messages in to_repeat_slowly:
             yield self._slow_version(messages)
+        for number, messages in enumerate(to_repeat_alone):
+            # Only the shared node gets time for its timers, or a long list of values would take many minutes.
+            if not self._campaign.replace_node(is_patient=number == 0):
+                return
+            yield from self._replay_members_or_yield(given_case(messages))
+
+    def _replay_members_or_yield(self, case: Case) -> Iterator[Case]:
+        if not self._needs_member_replay(case):
+            yield case
+            return
+        finding = as_finding(case.messages, self._target)
+        if self._target.oracles:
+            yield case
+        self._replay_members(finding)
+
+    def _note_versions(self, case: Case) -> CaseMessages | None:
+        """Return what to send to a fresh node if the shared one will ignore a part of this case, and otherwise None."""
+        if self._versions is None or case.strategy != GIVEN or not self._target.may_send(case.messages):
+            return None
+        return self._versions.add(case.messages)
 
     def _needs_member_replay(self, case: Case) -> bool:
         """Return True for a test's own case with live members, unless it may not be sent."""
