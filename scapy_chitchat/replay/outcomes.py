@@ -44,8 +44,6 @@ class MessageOutcome:
     outcome: Literal["stored", "answered", "ignored", "stopped"]
     """It is "stored" if the message has changed the node's members or keys, "answered" if the node only answered it,
     and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the replay."""
-    answer: Message | None
-    """The node's answer to the message, as a record."""
     findings: list[Finding]
     """The errors and warnings about the message as it was sent. They give the likely reason if it was ignored."""
     members: list[ChitchatId]
@@ -57,6 +55,12 @@ class MessageOutcome:
     incomplete: str
     """If the node may have stored more than these lists show, this says why. Otherwise it is empty."""
     captured_answer: CapturedMessage | None = field(repr=False, compare=False)
+
+    @property
+    def answer(self) -> Message | None:
+        """The node's answer to the message as a record, or None."""
+        # An answer may have thousands of keys, so it's only decoded on demand.
+        return self.captured_answer.message if self.captured_answer else None
 
 
 class _Contents(NamedTuple):
@@ -230,7 +234,6 @@ class OutcomeChannel:
                 file=file_of(sent.frame),
                 type=None if kind is None else kind.name,
                 outcome=outcome,
-                answer=answer.message if answer else None,
                 findings=sent.findings,
                 members=changes.members,
                 keys=changes.keys,

@@ -334,3 +334,18 @@ def test_replay_verify_of_a_truncated_capture_exits_1(tmp_path, mock_address):
     assert result.returncode == 1
     assert "verified" not in result.stdout
     assert "cut off" in result.stderr
+
+
+def test_deleted_and_collected_keys_are_counted_separately(tmp_path, node):
+    changes = [
+        KeyValueOp("collected", "", 1, "Delete"),
+        KeyValueOp("expired", "v", 2, "DeleteAfterTtl"),
+        KeyValueOp("kept", "v", 4, "Set"),
+        KeyValueOp("tombstone", "", 5, "Delete"),
+        KeyValueOp("expiring", "v", 6, "DeleteAfterTtl"),
+    ]
+    capture = write_messages(tmp_path, [member_syn("laptop"), ack_with(*changes, last_gc_version=3)])
+    result = replay_captures(capture, node.address, cluster_id="laptop")
+    assert (result.verified, result.keys, result.deleted_keys) == (True, 5, 3)
+    output = run("replay", "--to", node.address, "--cluster-id", "laptop", "--verify", capture).stdout
+    assert output.endswith("everything that was sent: 1 member, 2 keys, not counting 3 deleted or expired\n")

@@ -14,6 +14,7 @@ from scapy_chitchat.cli.printing.message_formats import key_value_line
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay.outcomes import MessageOutcome
 from scapy_chitchat.util.text import counted, harmless_json, printable
+from scapy_chitchat.wire.headers import type_of
 
 _REMOVED_FIELDS = ("node_id", "generation_id", "key")
 _KEY_FIELDS = (*_REMOVED_FIELDS, "value", "version", "status")
@@ -70,7 +71,8 @@ def _clauses(outcome: MessageOutcome) -> Iterator[str]:
         yield ", ".join(counts)
     if answer := outcome.captured_answer:
         verb = "" if outcome.outcome == "answered" else "answered "
-        yield f"{verb}with {'an invalid message' if answer.error else answer.counted_type}"
+        kind = type_of(answer.data)
+        yield f"{verb}with {'an invalid message' if kind is None else kind.name}"
     if outcome.incomplete:
         yield f"incomplete, because {outcome.incomplete}"
 
