@@ -31,6 +31,8 @@ class NodeView:
         """The addresses from which we have asked."""
         self.partly_known: set[ChitchatId] = set()
         """The members that have had a value which the node can't send, so that ``keys_of`` may be missing some."""
+        self.ever_listed: set[ChitchatId] = set()
+        """The members of all digests so far. A node stops listing a dead member long before it forgets it."""
         self._address = address
         self._collected = CollectedAnswers()
         self._probe: Probe | None = None
@@ -63,6 +65,7 @@ class NodeView:
         Raises NodeGoneError, or ProbeError if the node still answers but we can't find out what it holds.
         """
         before = self.members
+        self.ever_listed.update(before)
         self._fetch()
         if not self.is_following:
             return set()
@@ -84,7 +87,7 @@ class NodeView:
     def require_answer(self) -> None:
         """Wait for the node to answer a Syn whose answer is always small. Raises NodeGoneError if it doesn't."""
         cluster_id = other_than(self._probe.cluster_id if self._probe else "")
-        for tries, version in enumerate(islice(cycle(VERSIONS), TRIES)):
+        for tries, version in enumerate(islice(cycle(VERSIONS), TRIES + len(VERSIONS))):
             try:
                 answer = ask(self._line, syn(version, cluster_id), TIMEOUT, lambda data, _sender: type_of(data))
             except ConnectionRefusedError:

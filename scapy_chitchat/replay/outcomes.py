@@ -25,9 +25,11 @@ from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.player import ReplayStoppedError
 from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 _TOO_LARGE = "the node has stored a value that is too large for it to send"
-_UNREADABLE = "the message has a block that only the node may be able to read"
+_UNREADABLE = "we can't decode one of the message's blocks, but the node might"
+_UNLISTED = "the node no longer lists one of the message's members"
 _NOT_PROBED = "the node can no longer be probed"
 
 
@@ -128,7 +130,7 @@ class OutcomeChannel:
             raise ReplayStoppedError(f"{self._node} is in another cluster: pass its cluster ID with --cluster-id")
 
     def send(self, message: Outgoing) -> None:
-        """Send a message, and report its outcome. Raises ReplayStoppedError if we can't go on."""
+        """Send a message, and report its outcome. Raises ReplayStoppedError if we can't continue."""
         sent = self._as_sent(message)
         self._prepare_view(sent)
         contents = _contents_of(sent)
@@ -196,23 +198,35 @@ class OutcomeChannel:
         for section in contents.sections:
             member = id_of(section.node)
             changes.keys += _stored_keys(section, keys_before[member], self._view.keys_of(member))
-            if self._has_reset(section, members_before):
+            if self._has_reset(section, members_before, keys_before[member]):
                 changes.removed += _removed_keys(keys_before[member], self._view.keys_of(member))
                 if member in self._view.partly_known:
                     changes.incomplete = _TOO_LARGE
             if member in stuck and keys_of(section.changes):
                 changes.has_oversized_value = True
                 changes.incomplete = _TOO_LARGE
+            if member in self._view.ever_listed and member not in self._view.members:
+                changes.incomplete = _UNLISTED
         if not contents.is_complete:
             changes.incomplete = _UNREADABLE
         self._conclude(sent, changes)
 
-    def _has_reset(self, section: Section, members_before: Mapping[ChitchatId, NodeDigest]) -> bool:
-        """Return True if the node has taken over a section's ``last_gc_version``, and not just collected garbage."""
+    def _has_reset(
+        self, section: Section, members_before: Mapping[ChitchatId, NodeDigest], keys_before: Mapping[str, KeyValueOp]
+    ) -> bool:
+        """Return True if a section has reset its member."""
         member = id_of(section.node)
         if not self._view.has_collected_garbage(member, members_before):
             return False
-        return self._view.members[member].last_gc_version == section.node.last_gc_version
+        entry = self._view.members[member]
+        if entry.last_gc_version != section.node.last_gc_version:
+            return False
+        # The node's own garbage collection can reach the same version. But only a reset sets the heartbeat back to 0,
+        # and removes keys that weren't deleted.
+        if entry.heartbeat == 0 or entry.heartbeat < members_before[member].heartbeat:
+            return True
+        removed = _removed_keys(keys_before, self._view.keys_of(member))
+        return not all(DeletionStatus[key.status].is_collectable for key in removed)
 
     def _conclude(self, sent: CapturedMessage, changes: _Changes, *, has_stopped: bool = False) -> None:
         """Read the node's answer to a message, and report the outcome."""

@@ -74,10 +74,9 @@ class GivenRun:
             if isinstance(case, CampaignFinding):
                 self._replay_finding(case)
                 continue
-            for_fresh_node = self._note_versions(case)
             if _needs_slow_repeat(case) and not self._needs_member_replay(case):
-                to_repeat_slowly.append(case.messages)  # that repeat has new members, so the node does read it
-            elif for_fresh_node:
+                to_repeat_slowly.append(case.messages)
+            if for_fresh_node := self._note_versions(case):
                 to_repeat_alone.append(for_fresh_node)
             yield from self._replay_members_or_yield(case)
         for messages in to_repeat_slowly:

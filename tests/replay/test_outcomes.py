@@ -22,6 +22,7 @@ from tests.support import PCAPS
 from tests.support.capture_files import write_payloads
 from tests.support.commands import COMMAND, run
 from tests.support.peers import running_nodes
+from tests.support.waiting import wait_until_at_least
 
 pytestmark = pytest.mark.usefixtures("private_network", "peer")
 
@@ -171,6 +172,29 @@ def test_value_that_the_node_cannot_send_makes_only_its_own_outcome_incomplete(m
     assert "too large" in large.incomplete
     assert ([op.key for op in small.keys], small.incomplete) == (["small"], "")
     assert "too large" in reset.incomplete
+
+
+def test_node_s_own_garbage_collection_is_not_a_removal(monkeypatch, tmp_path):
+    """The second Ack has the last_gc_version that the node reaches by itself, right after we have probed it."""
+    outcomes = []
+    with fresh_node(interval=10, grace=200) as nodes:
+
+        def note(outcome):
+            outcomes.append(outcome)
+            if outcome.keys:
+                wait_until_at_least(lambda: nodes.members_known_to("dut")["dave"]["last_gc_version"], 1)
+
+        monkeypatch.setattr(printing, "print_line", note)
+        messages = [introduction(), ack(key("old", 1, "", "Delete")), ack(gc=1, since=1)]
+        run(*REPLAY, capture_of(tmp_path, messages))
+    assert [outcome.outcome for outcome in outcomes] == ["stored", "stored", "ignored"]
+
+
+def test_outcome_is_incomplete_if_the_node_no_longer_lists_the_member(tmp_path):
+    capture = capture_of(tmp_path, [introduction(), ack(key("late", 1))], milliseconds=[0, 600])
+    with fresh_node(interval=10, dead_grace=400):
+        result = run(*REPLAY, "--speed", 1, capture)
+    assert result.stdout.splitlines()[1].endswith("because the node no longer lists one of the message's members")
 
 
 def test_changes_from_elsewhere_are_not_credited_to_a_message():

@@ -53,7 +53,7 @@ def test_replay_fails_if_more_than_one_message_and_one_percent_are_partial(
 ):
     result = replay_to_file(tmp_path, damage, damaged, whole, *options)
     assert result.returncode == int(fails), result.stderr
-    assert ("only has a part of 2 messages" in result.stderr) is fails
+    assert ("2 messages are truncated or are missing fragments" in result.stderr) is fails
     assert len(list(read_messages(tmp_path / "out.pcapng"))) >= whole
 
 

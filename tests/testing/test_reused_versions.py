@@ -34,6 +34,15 @@ def test_only_a_new_change_under_a_used_version_needs_a_fresh_node():
     assert [history.add((case,)) for case in cases] == [None, None, (cases[2],), None, None, (cases[5],)]
 
 
+def test_every_combination_in_a_grid_of_values_is_read():
+    def case(first, second):
+        return (encode(SynAck(digest=DIGEST, delta=(*delta(first), KeyValueOp("other", second, 2, "Set")))),)
+
+    history = VersionHistory()
+    grid = [case(first, second) for first in "ab" for second in "ab"]
+    assert list(map(history.add, grid)) == [None, *grid[1:]]
+
+
 def values_at(node):
     return [key.value for member in probe(node.address, "c").members if member.node_id == "m" for key in member.keys]
 
@@ -45,6 +54,8 @@ def values_at(node):
     [
         pytest.param([[syn_ack("a"), syn_ack("b")]], ["b"], id="one call"),
         pytest.param([[syn_ack("a")], [syn_ack("b")]], ["b"], id="two calls"),
+        pytest.param([[syn_ack("a"), [ack("b"), 0.01]]], ["b"], id="a case with a pause"),
+        pytest.param([[syn_ack("a"), ack("a", version=5), ack("b", version=3)]], ["b"], id="a lower version"),
         pytest.param([[syn_ack("a"), ack("b")]], ["b"], id="an earlier case introduces the member"),
         pytest.param(
             [[syn_ack("worker", key="role"), ack("a", version=2), ack("b", version=2)]],
