@@ -3,6 +3,7 @@
 
 import socket
 import time
+from ipaddress import ip_address
 from typing import Any, cast
 
 from scapy.error import log_runtime
@@ -16,7 +17,7 @@ from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.net.backlog import Backlog, receive
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, dropped_on_arrival, udp_socket
-from scapy_chitchat.node.socket_requests import PairingSession, SocketRequests
+from scapy_chitchat.node.socket_requests import PairingSession, SocketRequests, UnsentRequests
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import looks_like_message
 from scapy_chitchat.wire.layers import Chitchat
@@ -29,7 +30,8 @@ class GossipSocket(SuperSocket):
     ``listen``: the local ``HOST:PORT`` to bind to. Use port 0 to pick a free port.
 
     Its ``sr`` and ``sr1`` methods work like those of Scapy's sockets. Packets are sent from the socket, so you
-    don't have to set their source address or port. Both discard any datagrams that arrived before the call.
+    don't have to set their source address or port. Both discard any datagrams that arrived before the call. They
+    raise OSError if no request can be sent. If only some can't, you get a warning, or without a timeout, the error.
     """
 
     nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets
@@ -40,6 +42,7 @@ class GossipSocket(SuperSocket):
         self._backlog = Backlog(self.ins)
         self._is_in_sr = False
         """While ``sr`` runs, responses can arrive faster than Scapy pairs them, so we collect them at every chance."""
+        self._unsent = UnsentRequests(must_stop=False)
         self._leaves_raw = False
         self.sent_in_sr: dict[int, bytes] = {}
         """Internal. While ``sr`` runs, the bytes of each request so far, by the ``id`` of its UDP payload."""
@@ -90,7 +93,21 @@ class GossipSocket(SuperSocket):
 
         The Ethernet padding of a captured packet isn't sent. As long as the UDP length is set, any ``Padding`` layer is
         treated that way, unless that length includes it. So to send trailing bytes, add a ``Raw`` layer.
+
+        Raises OSError if it can't be sent, for example to another host from a socket that is bound to loopback.
         """
+        try:
+            return self._send(x)
+        except Exception as error:
+            x.sent_time = None
+            if not self._is_in_sr:
+                raise
+            if UDP in x:
+                self.sent_in_sr[id(x[UDP].payload)] = b""  # so that it isn't credited with another one's response
+            self._unsent.add(error)
+            return 0
+
+    def _send(self, x: Packet) -> int:
         ip, udp = ip_packet_in(x), x[UDP]
         data = udp.payload.do_build()  # unlike bytes(), this refuses to lose the rest of a partly read message
         padding = udp.payload.build_padding()
@@ -101,10 +118,27 @@ class GossipSocket(SuperSocket):
             self._backlog.collect()
             self.sent_in_sr[id(udp.payload)] = data
         x.sent_time = time.time()  # before sending, or the response could seem to be older than the request
-        return cast(socket.socket, self.outs).sendto(data, (str(ip.dst), udp.dport))  # str resolves a host name
+        host = str(ip.dst)  # this resolves a host name
+        try:
+            return cast(socket.socket, self.outs).sendto(data, (host, udp.dport))
+        except OSError as error:
+            raise type(error)(error.errno, self._why_unsent(len(data), host, error)) from None
+
+    def _why_unsent(self, size: int, host: str, error: OSError) -> str:
+        own_host = self.ins.getsockname()[0]
+        reason = f"can't send {counted(size, 'byte')} from {own_host} to {host}: {error.strerror}"
+        own, destination = ip_address(own_host), ip_address(host)
+        is_confined = own.is_loopback and not destination.is_loopback
+        if is_confined or own.version != destination.version:
+            any_address = "0.0.0.0:0" if destination.version == 4 else "[::]:0"
+            reason += f'; to reach that host, use GossipSocket("{any_address}")'
+        return reason
 
     def sr(self, pkt: Any, *args: Any, **kwargs: Any) -> tuple[SndRcvList, PacketList]:
-        """Send the packets ``pkt`` from this socket, and return those that were answered and those that weren't."""
+        """Send the packets ``pkt`` from this socket, and return those that were answered and those that weren't.
+
+        Raises the error from ``send`` if no packet could be sent, or if one couldn't and there is no timeout.
+        """
         requests = SocketRequests(pkt, *self.ins.getsockname()[:2])
         pairing = PairingSession(kwargs.get("session"))
         kwargs["session"] = pairing
@@ -114,7 +148,11 @@ class GossipSocket(SuperSocket):
 
         if stop_filter := kwargs.get("stop_filter"):
             kwargs["stop_filter"] = lambda received: stop_filter(for_caller(received))
+        timeout = args[0] if args else kwargs.get("timeout")
+        would_wait_forever = timeout is None or timeout < 0
+        self._unsent = UnsentRequests(must_stop=would_wait_forever or bool(kwargs.get("chainEX")))
         answered, unanswered = self._sr_with_backlog(requests, *args, **kwargs)
+        self._unsent.report(answered, unanswered)
         answered.res = [QueryAnswer(requests.as_given(sent), for_caller(answer)) for sent, answer in answered]
         unanswered.res = [requests.as_given(sent) for sent in unanswered]
         if isinstance(pkt, Packet):  # Scapy only sends copies of a packet that isn't in a list
@@ -135,8 +173,8 @@ class GossipSocket(SuperSocket):
         dropped = dropped_on_arrival(self.ins) - dropped_before
         if dropped > 0:
             log_runtime.warning(
-                "This socket's buffer was full, so %s got lost, and some requests may only seem unanswered. "
-                "Slow down with inter=, or raise net.core.rmem_max.",
+                "This socket dropped %s, because of bad checksums or a full buffer, so some requests may only seem "
+                "unanswered. If the checksums are right, slow down with inter=, or raise net.core.rmem_max.",
                 counted(dropped, "datagram"),
             )
         return answered, unanswered
