@@ -45,7 +45,10 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
         frame = next(self._frames, None)
         if frame is None:
             raise EOFError
-        packet = conf.l2types.num2layer.get(frame.linktype, Raw)(frame.data)
+        try:
+            packet = conf.l2types.num2layer.get(frame.linktype, Raw)(frame.data)
+        except Exception:  # as in Scapy's own readers; otherwise sniff() would skip the rest of the file
+            packet = Raw(frame.data)
         packet.time = EDecimal(Decimal(frame.time).scaleb(-frame.decimals))
         packet.wirelen = frame.length
         return packet

@@ -5,8 +5,14 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire.conditions import ABSENT
 from scapy_chitchat.wire.elements import unstacked
+from scapy_chitchat.wire.errors import CUT, FIRST_FRAGMENT
 from scapy_chitchat.wire.layers import ChitchatMessage, KeyValueOp, NodeOp
 from scapy_chitchat.wire.packet import Malformed, NotDissected
+
+_ADVICE = {
+    FIRST_FRAGMENT: ". To put IP fragments back together, use sniff() with session=ChitchatSession",
+    CUT: ". The capture has truncated it, so capture again without a snap length",
+}
 
 
 def key_values(packet: Packet) -> list[tuple[NodeOp, KeyValueOp]]:
@@ -25,10 +31,8 @@ def key_values(packet: Packet) -> list[tuple[NodeOp, KeyValueOp]]:
         elif isinstance(op, KeyValueOp) and owner is not None:
             pairs.append((owner, op))
         elif isinstance(op, NotDissected):
-            raise ValueError(
-                f"only a part of this message's keys could be read ({op.reason}). "
-                "If it was split into IP fragments, ChitchatSession puts it back together"
-            )
+            advice = _ADVICE.get(op.code, "")
+            raise ValueError(f"only a part of this message's keys could be read ({op.reason}){advice}")
         elif isinstance(op, Malformed):  # the error may be in the middle of the last key
             return [(node, key) for node, key in pairs if ABSENT not in key.fields.values()]
     return pairs

@@ -22,6 +22,7 @@ from scapy_chitchat.integration import buffers, session
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE
+from tests.support.capture_files import pcap_bytes
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.packets import SYN, syn_bytes
 
@@ -124,6 +125,12 @@ def test_session_leaves_outs_unchanged_on_ethernet_and_sending_loopback_sockets(
     sock.outs = outs
     list(ChitchatSession().recv(sock))
     assert sock.outs is outs
+
+
+def test_capture_socket_continues_after_a_frame_that_scapy_cannot_dissect(tmp_path):
+    frame = bytes(ether() / IP() / UDP(sport=7280, dport=7280) / SYN)
+    (tmp_path / "in.pcap").write_bytes(pcap_bytes([frame, b"short", frame], linktype=1))
+    assert list(map(bytes, sniff(opened_socket=CaptureSocket(tmp_path / "in.pcap")))) == [frame, b"short", frame]
 
 
 def test_capture_socket_closes_at_the_end_of_a_with_block():

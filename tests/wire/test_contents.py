@@ -20,6 +20,7 @@ from scapy_chitchat import (
     read_messages,
 )
 from tests.support import PCAPS
+from tests.support.capture_files import write_datagrams
 
 FRAGMENTED = str(PCAPS / "v0-large-fragmented.pcap.gz")
 
@@ -55,6 +56,15 @@ def test_first_fragment_of_a_delta_is_refused():
     first = next(packet for packet in rdpcap(FRAGMENTED) if NotDissected in packet and ChitchatAck in packet)
     with pytest.raises(ValueError, match="ChitchatSession"):
         key_values(first)
+
+
+def test_truncated_message_is_refused_without_advising_the_session(tmp_path):
+    large = next(captured.data for captured in read_messages(FRAGMENTED) if len(captured.data) > 2000)
+    path = write_datagrams(tmp_path / "in.pcap", [large], truncate_by=500)
+    (packet,) = sniff(offline=str(path), session=ChitchatSession)
+    with pytest.raises(ValueError, match="capture again without a snap length") as raised:
+        key_values(packet)
+    assert "ChitchatSession" not in str(raised.value)
 
 
 def test_session_gives_every_key_and_editing_them_leaves_no_old_value(tmp_path):
