@@ -100,7 +100,7 @@ def dropped_by_routers(opened: socket.socket) -> int:
 
 
 def dropped_on_arrival(opened: socket.socket) -> int:
-    """Return how many datagrams a socket has lost because its buffer was full. It's always 0 except on Linux."""
+    """Return how many datagrams a socket has lost to a full buffer or bad checksums. It's 0 except on Linux."""
     if sys.platform == "linux":
         with suppress(OSError):  # before Linux 4.12, or the socket is closed
             dropped: int = _MEMORY_INFO.unpack(opened.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _MEMORY_INFO.size))[0]

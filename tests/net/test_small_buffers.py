@@ -69,7 +69,7 @@ def test_answers_that_replay_has_dropped_itself_do_not_count_as_unanswered(udp_r
     assert 0 < tally.answered < 20
     assert tally.unanswered == 0
     lines = summary_lines(tally, to_file=False, to_node=True, is_timed=False)
-    assert f"unread      {20 - tally.answered} answers, because replay's own buffer was full" in "\n".join(lines)
+    assert f"unread      {20 - tally.answered} answers, because of bad checksums, or a full buffer" in "\n".join(lines)
 
 
 def requests_to(receiver, count):
@@ -96,4 +96,4 @@ def test_sr_warns_if_its_own_socket_has_dropped_responses(udp_receiver, caplog):
 
     with GossipSocket("127.0.0.1:0") as sock:
         _, unanswered = sock.sr(requests(), threaded=False, timeout=0.5, verbose=0)
-    assert f"This socket's buffer was full, so {len(unanswered)} datagrams got lost" in caplog.text
+    assert f"This socket dropped {len(unanswered)} datagrams, because of bad checksums or a full" in caplog.text

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that gossip is found on any port, by ``sniff`` and by Scapy, without taking in other programs' traffic."""
 
+import os
 import subprocess
 from contextlib import closing
 from itertools import takewhile
@@ -94,13 +95,13 @@ def test_kernel_drops_other_udp(listening_lab):
     ("command", "options", "ports"),
     [
         ("sniff", "--metrics 127.0.0.1:17280", "UDP ports 7280, 7282, 10000"),
-        ("sniff", "-w /dev/null", "UDP ports 7280, 7282, 10000"),
+        ("sniff", "-w /dev/null", "all UDP ports"),
         ("diagnose", "", "UDP ports 7280, 7282, 10000"),
         ("diagnose", "--any-port", "all UDP ports"),
     ],
 )
 @pytest.mark.long
-def test_commands_that_feed_a_program_or_raise_alerts_keep_the_usual_ports(lab, command, options, ports):
+def test_only_commands_that_raise_alerts_keep_the_usual_ports(lab, command, options, ports):
     running = lab.start(command, f"-i e1 {options}")
     assert f"listening on e1, {ports}" in running.output
 
@@ -150,7 +151,9 @@ def test_standard_output_that_is_redirected_to_a_file_gets_any_port(private_netw
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("port", "times"), [(10001, 1), (7280, 0)])
-def test_sniff_into_a_pipe_says_once_if_it_has_seen_a_node_on_another_port(private_network, port, times):
-    printed = sniff_to_standard_output(subprocess.PIPE, port, 10000)
-    assert printed.count(f"gossip on port {port}") == printed.count("--any-port") == times
+def test_pipe_gets_any_port(private_network):
+    reader, writer = os.pipe()
+    with open(reader, "rb") as pipe:
+        with open(writer, "wb") as output:
+            sniff_to_standard_output(output, 10001, 10002)
+        assert [message.data for message in read_messages(pipe)] == [SYN]
