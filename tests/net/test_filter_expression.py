@@ -122,6 +122,8 @@ def test_random_text_is_either_a_filter_or_gets_a_sentence():
         ("net 10.0.0.0/010", "10.0.0.0/010"),
         ("net 10.0.0.0 mask 255.0.0.0", "mask"),
         pytest.param("(" * (MAX_DEPTH + 1) + "udp" + ")" * (MAX_DEPTH + 1), "(", id="too deep"),
+        pytest.param("port " + "not " * (MAX_DEPTH + 1) + "7280", "not", id="too many negations"),
+        pytest.param("port " * (MAX_WORDS - 1) + "7280", "port", id="repeated qualifier"),
         pytest.param("udp" + " or udp" * (MAX_WORDS // 2), "udp", id="too long"),
     ],
 )
@@ -134,6 +136,18 @@ def test_filter_outside_the_grammar_is_refused_by_naming_the_word(text, word):
 def test_longest_and_deepest_filters_can_be_matched():
     assert selected(Expression("udp" + " and udp" * (MAX_WORDS // 2 - 1))) == FLOWS
     assert selected(Expression("(" * MAX_DEPTH + "udp" + ")" * MAX_DEPTH)) == FLOWS
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("(" * MAX_DEPTH + "port 7280" + ")" * MAX_DEPTH, id="around the qualifier"),
+        pytest.param("port " + "(" * MAX_DEPTH + "7280" + ")" * MAX_DEPTH, id="after the qualifier"),
+        pytest.param("not " * MAX_DEPTH + "udp port 7280", id="negations"),
+    ],
+)
+def test_qualifiers_do_not_count_as_nesting(text):
+    assert selected(Expression(text)) == selected(Expression("port 7280"))
 
 
 @pytest.mark.parametrize("text", ["port 7280 or 7281", "udp and (port 7280 or port 7281)", "udp portrange 7280-7281"])
