@@ -23,6 +23,13 @@ _DECIMALS = re.compile(r"[.,]([0-9]+)")
 _DAY = r"[0-9]{4}-?([0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])"
 _DATE_AND_OFFSET = re.compile(rf"{_DAY}(\+.*|-(0[0-9]|1[0-4])(:?[0-9]{{2}})?)")
 """A hyphen may also come before a time, so what follows that only counts if it could be an offset."""
+_COMPACT_DATE = re.compile(r"20[0-9]{2}(0[1-9]|1[0-2])(0[1-9]|[12][0-9]|3[01])([0-9]{4})?")
+"""20261227 or 202612270506. As seconds since 1970, these would be in 1970 and 8390, which nobody means."""
+_HOUR_ONLY = r"[0-9]{2}( ?(\+[0-9:]+|-[0-9]{2}:[0-9]{2}))?"
+_HOUR_AND_MINUTES = r"[0-9]{2}:?[0-9]{2}(:?[0-9]{2}([.,][0-9]+)?)?( ?[+-][0-9:]+)?"
+_DATE_AND_TIME = re.compile(rf"{_DAY}([^0-9.,]({_HOUR_ONLY}|{_HOUR_AND_MINUTES}))?")
+"""The forms that have only one meaning. datetime also accepts times from file names, but misreads them: it takes the
+minutes in 05-07 for an offset, and those in 05.07 for a fraction of a second."""
 _UTC = re.compile(r" ?(Z|UTC)$", re.IGNORECASE)
 
 
@@ -49,7 +56,8 @@ def parse_moment(text: str) -> Moment:
         return Moment(time_ns() - round(parse_duration(text[1:]) * SECOND), counts_back=True)
     unsigned = text.removeprefix("+")
     has_plus = unsigned != text
-    if found := _SECONDS.fullmatch(unsigned):
+    found = _SECONDS.fullmatch(unsigned)
+    if found and not _COMPACT_DATE.fullmatch(text):
         return Moment(int(found[1]) * SECOND + _fraction(found[2]), "first message" if has_plus else "epoch")
     if _DURATION.fullmatch(unsigned):
         if has_plus:
@@ -76,6 +84,8 @@ def parse_moment(text: str) -> Moment:
 
 def _parse_date(text: str, *, is_utc: bool) -> Moment:
     """Parse an ISO 8601 date. ``is_utc``: it was followed by ``Z`` or ``UTC``."""
+    if not _DATE_AND_TIME.fullmatch(text):
+        raise ValueError("unknown or ambiguous form")
     decimals = _DECIMALS.search(text)  # datetime would drop nanoseconds
     date = datetime.fromisoformat(_DECIMALS.sub("", text, count=1))
     zone = ""

@@ -52,6 +52,15 @@ def tokyo_time():
         ("2026-11-24 09:00", f"{MIDNIGHT}"),
         ("2026-11-24T02:00:00.000000001+02:00", f"{MIDNIGHT}.000000001"),
         ("2026-11-25T16:30:00+02:00", "2026-11-25T14:30:00Z"),
+        ("20261124", "2026-11-24 00:00"),
+        ("2026-11-24_0900", f"{MIDNIGHT}"),
+        ("2026-11-24T00Z", f"{MIDNIGHT}"),
+        ("2026-11-24T01+01", f"{MIDNIGHT}"),
+        ("2026-11-23T17-07:00", f"{MIDNIGHT}"),
+        ("20261123T1900-0500", f"{MIDNIGHT}"),
+        ("2026-11-24 01:00:00,5 +0100", f"{MIDNIGHT}.5"),
+        ("31536000", "1971-01-01Z"),
+        ("+20261124", "+20261124s"),
         ("+10m", "+600"),
         ("+40s", "+40"),
         ("+1.5h", "+5400"),
@@ -84,6 +93,20 @@ def test_parse_moment_counts_a_negative_time_back_from_the_system_clock():
 @pytest.mark.usefixtures("tokyo_time")  # where 0001-01-01 is before the earliest possible date in UTC
 @pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
 def test_parse_moment_raises_value_error_for_an_invalid_time(text):
+    with pytest.raises(ValueError, match="is not a valid time"):
+        parse_moment(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *(f"2026-11-24_{time}" for time in ("05-06", "05-06-07", "05-0607", "05.06", "05.06.07", "05:06.5", "05-06Z")),
+        "2026-11-24.0506",
+        "202611240506",
+        "20261124050607",
+    ],
+)
+def test_parse_moment_refuses_a_time_from_a_file_name_that_could_mean_another_time(text):
     with pytest.raises(ValueError, match="is not a valid time"):
         parse_moment(text)
 
