@@ -31,6 +31,8 @@ MAX_WAITING = 4096
 """How many packets can be incomplete at once. Beyond that, we give up on the oldest."""
 MAX_WAITING_BYTES = 64 * 1024 * 1024
 """How many bytes of memory incomplete packets may take."""
+MAX_EVICTED = 65536
+"""How many of the packets that these limits have pushed out are remembered, so that we can ignore their fragments."""
 MAX_REMEMBERED = 256
 """How many completed packets are remembered, so that late copies of their fragments aren't reported as losses."""
 MAX_REMEMBERED_PIECES = 64
@@ -142,6 +144,10 @@ class _PartialPacket:
         known = self.pieces.get(piece.offset)
         return known is not None and known.data != piece.data
 
+    def is_first_only(self) -> bool:
+        """Return True if it's waiting for everything but its first fragment, which is all that a port filter keeps."""
+        return self.state is _PacketState.ASSEMBLING and list(self.pieces) == [0]
+
     def take_recent(self, now: float) -> list[Piece]:
         """Remove and return the fragments that have not timed out. The packet must be given up afterwards."""
         recent = [piece for piece in self.pieces.values() if now - piece.time <= FRAGMENT_TIMEOUT]
@@ -179,6 +185,16 @@ class _CompletedPacket(NamedTuple):
     """The CRC of each fragment, by offset. Unlike hash(), a CRC stays valid if we are pickled to another process."""
 
 
+class _EvictedPacket(Struct, gc=False):
+    """A packet that we gave up on to make room. Each of its other fragments would push out one more packet."""
+
+    since: float
+    first_offset: int
+    """The offset of the fragment that arrived first. If that offset comes again, it begins a new packet."""
+    is_first_only: bool
+    """Whether it's counted in ``Counters.first_only``."""
+
+
 type LossHandler = Callable[[bytes | None, float], None]
 """Called for each packet that can't be reassembled, with the data of its first fragment (None if that wasn't
 captured) and the time in seconds since 1970.
@@ -204,6 +220,7 @@ class Reassembler:
         self.on_loss: LossHandler | None = None
         self._waiting: OrderedDict[Hashable, _PartialPacket] = OrderedDict()
         self._completed: OrderedDict[Hashable, _CompletedPacket] = OrderedDict()
+        self._evicted: OrderedDict[Hashable, _EvictedPacket] = OrderedDict()
         self._cost = 0
 
     def add(self, packet_id: Hashable, piece: Piece, confirmed_time: float) -> Payload | None:
@@ -214,6 +231,8 @@ class Reassembler:
         """
         now = piece.time
         count_fragment(self.counters, piece.offset, piece.data, now)
+        if self._evicted and self._absorb_if_evicted(packet_id, piece):
+            return None
         packet = self._packet_for(packet_id, piece, confirmed_time)
         if packet.state is _PacketState.DROPPED:
             return None
@@ -231,9 +250,29 @@ class Reassembler:
         elif packet.bitmap == packet.complete_bitmap:
             return self._complete(packet_id, now)
         while len(self._waiting) > MAX_WAITING or self._cost > MAX_WAITING_BYTES:
-            oldest = next(iter(self._waiting))
-            self._give_up(oldest)
+            self._evict_oldest()
         return None
+
+    def _evict_oldest(self) -> None:
+        packet_id, packet = next(iter(self._waiting.items()))
+        first_offset = next(iter(packet.pieces), _UNKNOWN)
+        self._evicted[packet_id] = _EvictedPacket(packet.since, first_offset, packet.is_first_only())
+        if len(self._evicted) > MAX_EVICTED:
+            self._evicted.popitem(last=False)
+        self._give_up(packet_id)
+
+    def _absorb_if_evicted(self, packet_id: Hashable, piece: Piece) -> bool:
+        """Return True if a fragment belongs to an evicted packet, which has already been reported as lost."""
+        evicted = self._evicted.get(packet_id)
+        if evicted is None:
+            return False
+        if piece.offset == evicted.first_offset or abs(piece.time - evicted.since) > FRAGMENT_TIMEOUT:
+            del self._evicted[packet_id]  # the sender has reused the identification
+            return False
+        if evicted.is_first_only:  # the capture has more of it after all, so don't blame a port filter
+            evicted.is_first_only = False
+            self.counters.first_only -= 1
+        return True
 
     def _packet_for(self, packet_id: Hashable, piece: Piece, confirmed_time: float) -> _PartialPacket:
         """Return the packet that a fragment belongs to, starting a new one if necessary."""
@@ -311,7 +350,7 @@ class Reassembler:
         packet = self._forget(packet_id)
         if packet.state is _PacketState.ASSEMBLING:
             self.counters.incomplete += 1
-            if list(packet.pieces) == [0]:
+            if packet.is_first_only():
                 self.counters.first_only += 1
             self._report_loss(packet)
 
@@ -334,7 +373,7 @@ class Reassembler:
     def lone_first_fragments(self, before: float) -> Iterator[bytes]:
         """Yield the data of each packet from before this time (seconds since 1970) that has only its first fragment."""
         for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
-            if list(packet.pieces) == [0] and packet.state is _PacketState.ASSEMBLING:
+            if packet.is_first_only():
                 yield packet.pieces[0].data
 
     def finish(self) -> None:

@@ -367,7 +367,32 @@ def test_oldest_incomplete_packets_are_dropped_at_the_limits(fragments, monkeypa
     for packet in (2, 11, 1):
         fragments.add(8, B, last=True, packet=packet)
     assert fragments.payloads == [b"packet02" + B, b"packet11" + B]
-    assert fragments.finish() == 11  # the other ten, and the lone second half of packet 1
+    assert fragments.finish() == 10  # packet 1 only counts once
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_fragments_of_evicted_packets_do_not_evict_others(fragments, monkeypatch, seed):
+    monkeypatch.setattr(reassembly, "MAX_WAITING", 10)
+    rng = random.Random(seed)
+    count = rng.randint(11, 40)
+    offsets = [rng.sample([0, 8, 16], 3) for _ in range(count)]
+    for turn in range(3):
+        for packet in rng.sample(range(count), count):
+            offset = offsets[packet][turn]
+            fragments.add(offset, A, last=offset == 16, packet=packet)
+    assert len(fragments.payloads) == 10
+    assert fragments.finish() == count - 10
+    assert fragments.counters.first_only == 0
+
+
+@pytest.mark.parametrize(("offsets", "time"), [((0, 8), 1), ((8, 0), TOO_LATE)], ids=["same start", "much later"])
+def test_identification_of_an_evicted_packet_can_be_reused(fragments, monkeypatch, offsets, time):
+    monkeypatch.setattr(reassembly, "MAX_WAITING", 1)
+    fragments.add(0, A, packet=1)
+    fragments.add(0, A, packet=2)
+    for offset in offsets:
+        fragments.add(offset, B, last=offset == 8, packet=1, time=time)
+    assert fragments.payloads == [B + B]
 
 
 def test_memory_use_stays_near_max_waiting_bytes(fragments, monkeypatch):
