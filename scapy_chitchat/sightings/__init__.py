@@ -49,6 +49,8 @@ Read reorder_buffer.py first. It takes each sighting through these steps:
 4. The sighting waits in the buffer, for as long as hold_time.py decides.
 5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies.
 
+A caller that has all messages in memory and mustn't lose any uses batch.py instead.
+
 All times and durations are in nanoseconds. A capture is identified by its index in the list of files. Before the first
 step, rotation.py joins rotated files into one capture, which has the index of the earliest.
 """

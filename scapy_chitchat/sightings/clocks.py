@@ -37,6 +37,8 @@ class Clocks:
         self._names = captures
         self.is_comparing = is_comparing
         """Whether there are, or may be, several captures. With only one, we save the work of measuring offsets."""
+        self.keeps_late = False
+        """Whether to release the messages that come too late to be put in order, instead of skipping them."""
         self.offsets = OffsetMeter()
         self.ahead: dict[int, int] = {}
         """How far each capture's clock is ahead of the common clock. Captures that are missing need no correction."""
@@ -57,7 +59,7 @@ class Clocks:
         """The correction that each rotated file took over from the file before it."""
         self._max_ahead: dict[int, int] = {}
         self._min_ahead: dict[int, int] = {}
-        self._skipped: Counter[int] = Counter()
+        self._late: Counter[int] = Counter()
         self._jump_reports: list[str] = []
 
     def begin(self, capture: int, time: int) -> None:
@@ -146,8 +148,8 @@ class Clocks:
         """
         is_long_past = time < self._released_until - SECOND
         if is_long_past and self.ahead.get(capture, 0) > SECOND:
-            self._skipped[capture] += 1
-            return False
+            self._late[capture] += 1
+            return self.keeps_late
         self._released_until = max(time, self._released_until)
         self._release_order.setdefault(capture, self._captures_begun)
         return True
@@ -178,8 +180,8 @@ class Clocks:
         yield from self._jump_reports
 
     def losses(self) -> list[str]:
-        """Return the lines about those captures of which we had to skip some messages."""
-        return [self._describe_offset(capture) for capture in sorted(self._skipped)]
+        """Return the lines about those captures that had messages too late to be put in order."""
+        return [self._describe_offset(capture) for capture in sorted(self._late)]
 
     def _is_worth_reporting(self, capture: int) -> bool:
         inherited = self._inherited.get(capture, 0)
@@ -195,8 +197,8 @@ class Clocks:
         if highest - lowest >= MIN_REPORTED and _format_offset(lowest) != offset:
             offset = f"between {_format_offset(lowest)} and {offset}"
         line = f"{self._name(capture)}: the clock is {offset} (corrected)"
-        if capture in self._skipped:
-            skipped = counted(self._skipped[capture], "message")
+        if capture in self._late and not self.keeps_late:
+            skipped = counted(self._late[capture], "message")
             line += f"; {skipped} at the start had to be skipped, so shift its timestamps with editcap -t"
         return line
 
