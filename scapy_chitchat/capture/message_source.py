@@ -45,6 +45,10 @@ class MessageSource:
         self.captures.keep_period((period.start - margin) / SECOND, (period.end + margin) / SECOND)
         return origin
 
+    def failure(self) -> str:
+        """Return a clause that says which input has failed, or "" if none has. A failure rules out an all-clear."""
+        return self.captures.failure()
+
     def why_empty(self) -> str:
         """Return the line to print if there was no message at all."""
         return self.captures.nothing_found(self._reading.ports)
