@@ -14,12 +14,13 @@ from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.backend.model import RingBuffer, WatchModel
 from scapy_chitchat.watch.backend.snapshot import SnapshotRequests
 from scapy_chitchat.watch.backend.sources import WatchedSource
+from scapy_chitchat.watch.backend.verdict import Level
 from scapy_chitchat.watch.backend.watcher import Watcher
 from tests.support import PCAPS
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.trust.frames import delayed
 from tests.support.waiting import wait_until, wait_until_equal
-from tests.support.watching import OPTIONS, async_test, screen_text, wait_in_app, watcher_of
+from tests.support.watching import OPTIONS, async_test, last_watch_snapshot, screen_text, wait_in_app, watcher_of
 
 THREE_NODES_MESSAGES = 564
 
@@ -188,3 +189,11 @@ async def test_title_says_when_the_source_has_stopped_delivering(monkeypatch):
         unblock.set()
         await wait_in_app(pilot, lambda: "NO NEW DATA" not in screen_text(pilot))
     app.watcher.join()
+
+
+def test_there_is_no_all_clear_after_a_capture_has_failed(tmp_path):
+    capture = tmp_path / "damaged.pcap"
+    capture.write_bytes(THREE_NODES_PCAP.read_bytes() + b"\xff" * 64)
+    (cluster,) = last_watch_snapshot(capture).clusters
+    assert cluster.verdict.level is Level.NO_VERDICT
+    assert "read completely" in cluster.verdict.explanation

@@ -43,6 +43,10 @@ class WatchedSource(ABC):
         """Return why a live capture has failed; empty if it hasn't."""
         return ""
 
+    def failed_input(self) -> str:
+        """Return a clause that says which input has failed, for the verdict; empty if none has."""
+        return "the capture failed" if self.failure() else ""
+
 
 class WatchedFiles(WatchedSource):
     """Capture files or pipes."""
@@ -56,6 +60,10 @@ class WatchedFiles(WatchedSource):
     def frames(self, counters: Counters, report: Callable[[str], None]) -> Iterable[Frame]:
         """Yield the frames of all captures from the start."""
         return self._captures.frames(counters=counters, report=report)
+
+    def failed_input(self) -> str:
+        """Return a clause if one of the captures has failed; empty if none has."""
+        return self._captures.failure()
 
 
 class WatchedInterfaces(WatchedSource):

@@ -206,7 +206,11 @@ class Watcher:
             self._model.forget(playback.position - FORGOTTEN_AFTER)
         shown_time = max(idle_time or 0, playback.position)
         snapshot = self._model.snapshot(
-            shown_time, states_at=idle_time, with_steps=self._requests.with_steps, counters=self.counters
+            shown_time,
+            states_at=idle_time,
+            with_steps=self._requests.with_steps,
+            counters=self.counters,
+            failure=self._source.failed_input(),
         )
         notices = (self._fresh_news(), *notes(self.counters))
         self.latest = snapshot._replace(
