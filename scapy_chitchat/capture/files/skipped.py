@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tells the user which files in a folder weren't read, in a few lines however many there are."""
+"""Decides which unreadable files in a folder matter, and lists the others in a few lines however many there are."""
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.util.text import counted, one_line
 
 _CAPTURE_NAME = re.compile(r"\.(pcapng|pcap|cap)[0-9]*(\.(gz|xz|zst|lz4|bz2))*($|\?)", re.IGNORECASE)
+_COMPRESSION_SUFFIX = re.compile(r"(\.(gz|xz|zstd?|lz4|bz2|lzma|lzo|lz|br|z|zip|7z))+$", re.IGNORECASE)
+"""This includes formats that we can't decompress, because ``tcpdump -z`` can run any program."""
 _MAX_EXPLAINED = 3
 """How many files get a line of their own."""
 _MAX_LISTED = 5
@@ -25,6 +27,22 @@ class SkippedFile(NamedTuple):
 def is_named_like_a_capture(path: str) -> bool:
     """Return True for a path or URL that ends in ``.pcap``, ``.pcapng07``, ``.cap.gz`` or similar."""
     return _CAPTURE_NAME.search(path) is not None
+
+
+def meant_as_captures(unreadable: Sequence[str], readable: Sequence[str]) -> Iterator[str]:
+    """Yield the ``unreadable`` files of a folder that are named like a capture, or like a ``readable`` one."""
+    readable_paths = set(readable)
+    series = set(map(_without_digits_and_compression, readable)) if unreadable else set()
+    for path in unreadable:
+        uncompressed = _COMPRESSION_SUFFIX.sub("", path)
+        if uncompressed in readable_paths:  # it's still being compressed, and we read the original instead
+            continue
+        if is_named_like_a_capture(uncompressed) or _without_digits_and_compression(path) in series:
+            yield path
+
+
+def _without_digits_and_compression(path: str) -> str:
+    return re.sub(r"\d+", "", _COMPRESSION_SUFFIX.sub("", path))
 
 
 def skipped_notes(skipped: Sequence[SkippedFile]) -> list[str]:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which files a folder or a pattern stands for, and how the commands tell the user about the rest."""
 
+import gzip
 import os
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 
 from scapy_chitchat import analyze_captures
 from scapy_chitchat.capture import CaptureError, expand
+from scapy_chitchat.capture.files.compression import DECOMPRESSORS
 from scapy_chitchat.capture.files.sources import list_captures
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
@@ -95,10 +97,48 @@ def test_list_captures_lists_everything_that_it_skips_except_hidden_clutter(fold
 
 
 @needs_unix("FIFOs")
-def test_named_pipe_and_broken_link_in_a_folder_are_skipped_without_blocking(folder):
-    os.mkfifo(folder / "pipe")
+def test_named_pipe_is_skipped_without_blocking_and_a_broken_link_only_if_it_is_not_named_like_a_capture(folder):
+    os.mkfifo(folder / "pipe.pcap")
+    (folder / "link").symlink_to("nowhere")
     (folder / "link.pcap").symlink_to("nowhere")
-    assert skipped_names(folder) == ["link.pcap", "pipe"]
+    assert skipped_names(folder) == ["link", "pipe.pcap"]
+
+
+@pytest.mark.parametrize("form", ["{}", FOLDER_URL], ids=["folder", "URL"])
+@pytest.mark.parametrize("name", ["b.pcap", "b.pcapng3.gz", "b.pcap.br", "dump-19", "dump-19.xz"])
+def test_unreadable_file_that_is_named_like_a_capture_counts_as_one(folder, form, name):
+    (folder / "dump-18.gz").write_bytes(gzip.compress(HEALTHY_CAPTURE))
+    (folder / name).write_bytes(bytes(100))
+    assert name in expanded_names(form.format(folder.as_posix()))
+
+
+def test_files_of_a_running_rotation_and_other_clutter_are_skipped(folder):
+    (folder / "a.pcap.gz").write_bytes(gzip.compress(HEALTHY_CAPTURE)[:20])
+    (folder / "a.pcap.sha256").write_text("a checksum")
+    (folder / "._a.pcap").write_bytes(bytes(100))
+    (folder / "b.pcap").touch()
+    (folder / "c.pcap").mkdir()
+    assert expanded_names(folder) == ["a.pcap"]
+
+
+@pytest.mark.parametrize("command", ["read", "diagnose", "state"])
+def test_unreadable_capture_fails_the_command_and_rules_out_an_all_clear(folder, command):
+    (folder / "b.pcap").write_bytes(ZIP_ARCHIVE)
+    result = run(command, folder)
+    assert result.returncode == 1
+    assert result.stderr.count("b.pcap") == 1
+    assert "No problem" not in result.stdout
+
+
+def test_capture_whose_decompressor_is_not_installed_is_an_error(folder, monkeypatch):
+    def not_installed():
+        raise ImportError
+
+    magic = bytes.fromhex("04224d18")
+    monkeypatch.setitem(DECOMPRESSORS, magic, not_installed)
+    (folder / "b.pcap.lz4").write_bytes(magic + bytes(100))
+    with pytest.raises(CaptureError, match="compressed with lz4"):
+        analyze_captures(folder)
 
 
 def test_subfolder_that_another_argument_includes_is_not_listed_as_skipped(folder):
@@ -120,17 +160,17 @@ def test_remote_file_that_cannot_be_downloaded_is_kept_so_that_its_error_is_repo
 
 @pytest.mark.parametrize("command", ["read", "diagnose", "state"])
 def test_command_names_a_skipped_file_once_and_still_exits_0(folder, command):
-    (folder / "b.pcap").write_bytes(ZIP_ARCHIVE)
+    (folder / "b.zip").write_bytes(ZIP_ARCHIVE)
     result = run(command, folder)
     assert result.returncode == 0, result.stderr
-    (note,) = [line for line in result.stderr.splitlines() if "b.pcap" in line]
+    (note,) = [line for line in result.stderr.splitlines() if "b.zip" in line]
     assert "archive" in note
 
 
-def test_read_summarizes_many_skipped_files_after_the_broken_capture(folder):
+def test_read_summarizes_many_skipped_files_after_the_empty_capture(folder):
     for number in range(10):
         (folder / f"log-{number}.txt").write_text("a log")
-    (folder / "z.pcap.gz").write_bytes(b"\x1f\x8b" + bytes(20))
+    (folder / "z.pcap.gz").touch()
     capture_line, others_line = run("read", "-c", "1", folder).stderr.splitlines()
     assert "z.pcap.gz" in capture_line
     assert "10 other files" in others_line
