@@ -2,6 +2,7 @@
 """Reads what Linux's /proc says about a process. See proc(5) for the formats.
 
 A process can exit at any moment, and macOS has no /proc at all, so every function treats a missing file as "nothing".
+The files are read as bytes, because Linux truncates the name of a process even in the middle of a character.
 """
 
 import os
@@ -10,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-_MEMORY_LINE = re.compile(r"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
+_MEMORY_LINE = re.compile(rb"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
 """The lines of a status file with the current resident size (RSS) and its peak (HWM, the high-water mark)."""
 
 # Positions in the result of _stat_fields.
@@ -39,22 +40,22 @@ def descendants(pid: int) -> list[int]:
     with suppress(OSError):
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with suppress(OSError):
-                children += map(int, (thread / "children").read_text().split())
+                children += map(int, (thread / "children").read_bytes().split())
     return children + [*descendants(child) for child in children]
 
 
 def usage(pid: int) -> Usage | None:
     """Return a process's memory and CPU time, or None if it has exited."""
     try:
-        status = Path(f"/proc/{pid}/status").read_text()
+        status = Path(f"/proc/{pid}/status").read_bytes()
         stat = _stat_fields(Path(f"/proc/{pid}/stat"))
     except OSError:
         return None
     sizes = {name: int(size) * 1024 for name, size in _MEMORY_LINE.findall(status)}
-    if "RSS" not in sizes or "HWM" not in sizes:  # a zombie has no memory left to report
+    if b"RSS" not in sizes or b"HWM" not in sizes:  # a zombie has no memory left to report
         return None
     ticks = int(stat[_USER_TICKS]) + int(stat[_SYSTEM_TICKS])
-    return Usage(sizes["RSS"], sizes["HWM"], ticks / os.sysconf("SC_CLK_TCK"))
+    return Usage(sizes[b"RSS"], sizes[b"HWM"], ticks / os.sysconf("SC_CLK_TCK"))
 
 
 def memory(pid: int) -> int:
@@ -74,7 +75,7 @@ def wants_cpu(pid: int) -> bool:
     for stat in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):
             fields = _stat_fields(stat)
-            if fields and fields[_STATE] == "R":
+            if fields and fields[_STATE] == b"R":
                 return True
     return False
 
@@ -89,6 +90,6 @@ def socket_inodes(pid: int) -> set[int]:
     return {int(link.removeprefix("socket:[").removesuffix("]")) for link in links if link.startswith("socket:[")}
 
 
-def _stat_fields(stat: Path) -> list[str]:
+def _stat_fields(stat: Path) -> list[bytes]:
     """Return the fields of a stat file that follow the command name, which may itself contain spaces."""
-    return stat.read_text().rpartition(")")[2].split()
+    return stat.read_bytes().rpartition(b")")[2].split()
