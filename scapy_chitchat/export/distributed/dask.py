@@ -30,6 +30,13 @@ class NoCluster(Exception):
     """The Dask cluster cannot be reached, or has no workers. The message is one line."""
 
 
+class _Client(Client):
+    """A client that is only ever closed explicitly."""
+
+    def __del__(self) -> None:
+        """Do nothing. Dask would try to close a client that failed to start, and print a traceback as Python exits."""
+
+
 @contextmanager
 def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], int]]]:
     """Connect to a Dask cluster for the length of a ``with`` block. Raises NoCluster.
@@ -48,7 +55,7 @@ def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], in
                     )
                 opened.enter_context(cluster)
                 address = cluster.scheduler_address
-            client: Any = Client(address, timeout=20, set_as_default=False)  # type: ignore[no-untyped-call]
+            client: Any = _Client(address, timeout=20, set_as_default=False)  # type: ignore[no-untyped-call]
             opened.enter_context(client)
         except (OSError, ValueError) as error:
             reason = str(error) or type(error).__name__

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
-from tests.support.commands import output_of
+from tests.support.commands import COMMAND, output_of
 from tests.support.distributed import EXPORT_COMMAND
 from tests.support.exports import read_tables
 from tests.support.peers import free_port
@@ -79,3 +79,9 @@ def test_unreachable_scheduler_exits_1(tmp_path):
     assert export.returncode == 1
     (error,) = stderr.splitlines()
     assert error.startswith(f"scapy-chitchat: {closed_port}: could not reach a Dask scheduler")
+
+
+def test_invalid_scheduler_address_is_one_line_without_a_traceback(tmp_path):
+    arguments = ["export", "--scheduler", "1", THREE_NODES_PCAP, "-o", tmp_path]
+    result = subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, timeout=EXPORT_TIMEOUT, check=False)
+    assert (result.returncode, result.stderr.count("\n")) == (1, 1), result.stderr
