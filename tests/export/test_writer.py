@@ -42,7 +42,7 @@ def ack_with_value_of(size):
 
 @pytest.mark.parametrize("finish", [_File.close, _File.abandon])
 def test_file_without_rows_is_never_created(tmp_path, finish):
-    finish(_File(tmp_path / "part-0.parquet", FORMATS["parquet"], tmp_path))
+    finish(_File(tmp_path / "part-0.parquet", FORMATS["parquet"], tmp_path, 0o666))
     assert list(tmp_path.iterdir()) == []
 
 

@@ -188,7 +188,7 @@ class ExportPlan:
         NewerFormat if it holds an export in a newer format.
         """
         self._work = work
-        self._store = Store(work.folder)
+        self._store = Store(work.folder, work.permissions)
         identity = _Identity.of(work)
         start = _Start.OVERWRITE if anew else _how_to_start(self._saved_identity(), identity, work.captures.files)
         self.is_carried_over = start is _Start.KEEP_ROWS

@@ -9,7 +9,7 @@ import pickle
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from threading import Lock
 
@@ -23,6 +23,7 @@ from scapy_chitchat.export.distributed.capture_parts import CapturePart, Capture
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.exporting import EventFinder
 from scapy_chitchat.export.writer import Writer
+from scapy_chitchat.util.privacy import FOR_EVERYONE
 
 _ONE_AT_A_TIME = Lock()
 """A Dask worker may have several threads, but the message caches aren't thread-safe."""
@@ -44,6 +45,8 @@ class Work:
     """The file format, given as its extension."""
     tables: tuple[str, ...]
     settings: Settings
+    permissions: int = field(default=FOR_EVERYONE, repr=False)
+    """The permissions of new files. They may change before an export is resumed."""
 
     @property
     def tables_of_messages(self) -> tuple[str, ...]:
@@ -81,7 +84,7 @@ def walk(work: Work, number: int) -> None:
         cluster_finder = part.place.cluster_finder
         for message in part:
             cluster_finder.cluster_of(message)  # called for its side effect: it learns which cluster each address is in
-        store = Store(work.folder)
+        store = Store(work.folder, work.permissions)
         store.write(notes.path(notes.PLACE, number + 1), pickle.dumps(part.place))
         store.write(notes.path(notes.WALK, number), b"")
 
@@ -102,7 +105,7 @@ def export_messages(work: Work, number: int) -> None:
 
 def export_events(work: Work, number: int) -> None:
     """Write the events in part ``number`` of the captures. The engine keeps its state from the part before."""
-    store = Store(work.folder)
+    store = Store(work.folder, work.permissions)
     with suppress(FileNotFoundError):
         store.read(notes.path(notes.EVENTS, number))
         return  # a worker died just after finishing this step, and may already have deleted the engine it started with
@@ -133,7 +136,7 @@ def export_events(work: Work, number: int) -> None:
 @contextmanager
 def _writer(work: Work, number: int, note_kind: str) -> Iterator[Writer]:
     """Open a writer for part ``number``. After the ``with`` block, leave the note that says the step is done."""
-    store = Store(work.folder)
+    store = Store(work.folder, work.permissions)
     with local_writer(store, work.kind, notes.name(note_kind, number)) as writer:
         yield writer
     sizes: TableSizes = {table: (files, writer.rows[table]) for table, files in writer.files.items()}

@@ -8,6 +8,7 @@ from unittest.mock import Mock, call
 import pytest
 
 from scapy_chitchat.capture.sniffing import dumpcap_tcpdump, privileges
+from scapy_chitchat.util.accounts import Account
 from tests.support.systems import needs_unix
 
 
@@ -20,7 +21,7 @@ def test_acting_as_sets_at_most_16_groups_on_macos(monkeypatch):
     for name in ("setgroups", "setegid", "seteuid"):
         monkeypatch.setattr(os, name, Mock())
 
-    with privileges.acting_as(privileges.Account("user", uid=501, gid=20, groups=users_groups)):
+    with privileges.acting_as(Account("user", uid=501, gid=20, groups=users_groups)):
         pass
     assert os.setgroups.call_args_list == [call(users_groups[:16]), call(own_groups[:16])]
 

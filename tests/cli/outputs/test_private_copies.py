@@ -53,17 +53,18 @@ def test_our_group_cannot_read_the_copy_of_another_groups_capture(command, folde
 
 
 @needs_root
-@pytest.mark.parametrize(("folder_mode", "owner"), [(0o777, OTHER_ID), (0o755, 0)])
-def test_copy_belongs_to_whoever_ran_sudo_if_they_can_write_there(command, folder, monkeypatch, folder_mode, owner):
+@pytest.mark.parametrize("folder_mode", [0o777, 0o755])
+def test_copy_belongs_to_whoever_ran_sudo(command, folder, monkeypatch, folder_mode):
     monkeypatch.setenv("SUDO_UID", str(OTHER_ID))
     folder.chmod(folder_mode)
     status = status_of_copy(command, folder, 0o600)
-    assert (status.st_uid, status.st_mode & 0o777) == (owner, 0o600)
+    assert (status.st_uid, status.st_mode & 0o777) == (OTHER_ID, 0o600)
 
 
 @needs_root
-def test_copy_stays_roots_if_root_may_not_change_its_user(command, folder, monkeypatch):
+def test_copy_stays_roots_if_root_may_not_change_its_user_or_the_owner(command, folder, monkeypatch):
     monkeypatch.setenv("SUDO_UID", str(OTHER_ID))
     monkeypatch.setattr(os, "setgroups", Mock(side_effect=PermissionError))
+    monkeypatch.setattr(os, "chown", Mock(side_effect=[None, PermissionError]))  # the first call is the test's own
     status = status_of_copy(command, folder, 0o600)
     assert (status.st_uid, status.st_mode & 0o777) == (0, 0o600)

@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Keeps the tables of a private capture private.
+
+Normally the export's folder protects them, so that you can share them all by changing that one folder. If the folder
+isn't ours to close, each file gets private permissions instead.
+"""
+
+import os
+import stat
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+from scapy_chitchat.capture.files.remote import is_remote
+from scapy_chitchat.export.distributed import notes
+from scapy_chitchat.export.folders import is_unfinished_file
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.privacy import FOR_EVERYONE, PUBLIC, Privacy, local_path
+
+_SUBFOLDERS = (*TABLES, notes.FOLDER)
+
+
+class ExportPermissions(AbstractContextManager["ExportPermissions"]):
+    """Decides who may read an export, and creates its folder if that has to be private. Raises OSError."""
+
+    def __init__(self, output: str, privacy: Privacy) -> None:
+        self._folder = local_path(output)
+        self._privacy = PUBLIC if is_remote(self._folder) else privacy
+        self._has_begun = False
+        self._closes_folder = False
+        self.for_files = FOR_EVERYONE
+        """The permissions with which to create the files."""
+        if not self._privacy.is_private:
+            return
+        if not os.path.lexists(self._folder):
+            privacy.make_folder(self._folder)
+        self._closes_folder = _is_ours_to_close(self._folder)
+        is_protected = self._closes_folder or not os.stat(self._folder).st_mode & stat.S_IXOTH
+        if not is_protected or any(map(os.path.islink, self._subfolders())):  # a link may lead out of the folder
+            self.for_files = privacy.permissions(os.path.join(self._folder, notes.FOLDER))
+
+    def _subfolders(self) -> list[str]:
+        return [os.path.join(self._folder, name) for name in _SUBFOLDERS]
+
+    def begin(self) -> None:
+        """Call this once it's certain that the export will write to the folder, and before it does."""
+        self._has_begun = True
+        if self._closes_folder:
+            self._privacy.restrict(self._folder, self._folder)
+
+    def __exit__(self, *error: object) -> None:
+        if self._has_begun:
+            for folder in self._subfolders():
+                # A link's target may hold other things, so there we only take the folders that an export makes.
+                ours = Path(folder).glob("cluster=*") if os.path.islink(folder) else [Path(folder)]
+                for path in ours:
+                    self._privacy.give_contents_to_owner(path)
+
+
+def _is_ours_to_close(folder: str) -> bool:
+    """Return False if we may not change a folder's mode, or if other people use it for other things."""
+    status = os.stat(folder)
+    may_change = os.geteuid() in (0, status.st_uid)
+    is_for_everyone = status.st_mode & stat.S_IWOTH  # as /tmp is
+    has_other_files = any(name not in _SUBFOLDERS and not is_unfinished_file(name) for name in os.listdir(folder))
+    return may_change and not is_for_everyone and not has_other_files
