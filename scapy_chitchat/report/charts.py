@@ -9,15 +9,17 @@ The page's size is bounded: bins.py limits the points on a curve, and the consta
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from functools import reduce
 
 import msgspec
 
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND, Views
 from scapy_chitchat.cluster import ClusterState, Step
+from scapy_chitchat.diagnosis.problem import duration
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins
+from scapy_chitchat.report.clock import PageClock
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples, Sample
 from scapy_chitchat.report.propagation import EDGES, ChangeTimes, Spread
@@ -36,6 +38,7 @@ MAX_LADDERS = 80
 """The maximum number of versions that get their own propagation chart (a *ladder*, with one *rung* per observer)."""
 
 _MAX_ROW_AGE = 10 * SECOND  # since the last digest of an observer in the matrix
+_TIME_TO_SPREAD = 10 * SECOND  # how long a change may still be on its way in a healthy cluster
 _MAX_RUNGS = 30_000  # in all ladders together
 _MAX_ADDRESSES = 100  # senders, and receivers, in the chart of unanswered messages
 _MAX_PREFIXES = 20  # bars in the chart of bytes by key prefix
@@ -80,9 +83,11 @@ class LadderChart(msgspec.Struct):
     there: list[tuple[int, float]]
     """The observers that have the version, and after how many seconds they received it."""
     late: list[tuple[int, float]]
-    """The same for observers that the histogram didn't wait for, because they were considered dead."""
+    """The same for observers that the histogram didn't wait for, because they were considered dead or were new."""
     lacking: list[tuple[int, str]]
     """The observers that don't have the version, each with the reason."""
+    notes: list[str]
+    """Sentences that explain what might otherwise look like a fault or a contradiction."""
 
 
 class SpreadingChart(msgspec.Struct):
@@ -126,6 +131,8 @@ class Charts(msgspec.Struct):
     """The name of each generation. The other charts refer to generations by their index in this list."""
     short: dict[str, str]
     """Short forms of names and keys, for narrow charts."""
+    time_title: str
+    """The title of the time axes."""
     members: Timeline
     phi: PhiChart
     matrix: MatrixChart
@@ -141,7 +148,7 @@ def charts(
     members: Timeline,
     former: Collection[ChitchatId],
     names: Names,
-    clock: Clock,
+    clock: PageClock,
 ) -> Charts:
     """Return the data for all of one cluster's charts.
 
@@ -158,10 +165,11 @@ def charts(
     return Charts(
         names=names.labels,
         short=short_forms,
+        time_title=clock.axis_title(),
         members=members,
         phi=_phi(collected.phi, former, names, clock),
         matrix=_matrix(state, names),
-        spread=_spreading(collected.spreading, [_without_former(step, former) for step in steps], names),
+        spread=_spreading(collected.spreading, [_without_former(step, former) for step in steps], names, state.time),
         load=traffic,
         digest=_digest(collected.traffic.digests, clock),
     )
@@ -238,7 +246,7 @@ def _without_former(step: Step, former: Collection[ChitchatId]) -> Step:
     return msgspec.structs.replace(step, rungs=rungs)
 
 
-def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> SpreadingChart:
+def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names, now: int) -> SpreadingChart:
     def spread_of(step: Step) -> Spread | None:
         return spreading.recent.get((step.subject.node_id, step.subject.generation_id, step.version))
 
@@ -255,29 +263,73 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
         rungs += len(step.rungs)
         if len(ladders) >= MAX_LADDERS or rungs > _MAX_RUNGS:
             break
-        ladders.append(_ladder(step, spread_of(step), names))
+        ladders.append(_ladder(step, spread_of(step), spreading.deaths, names, now))
     return SpreadingChart(list(EDGES), spreading.counts, ladders, len(ordered) - len(ladders))
 
 
-def _ladder(step: Step, spread: Spread | None, names: Names) -> LadderChart:
-    """Return the chart for one version. ``spread`` is what the histogram has counted for it, if anything."""
+def _ladder(step: Step, spread: Spread | None, dead: Container[str], names: Names, now: int) -> LadderChart:
+    """Return the chart for one version. ``spread`` is what the histogram has counted for it, if anything.
+
+    ``dead`` has the node_ids that were ever declared dead, and ``now`` is the end of the report.
+    """
     times = {rung.observer: rung.time for rung in step.rungs if rung.time is not None}
-    missing = [(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None]
+    missing = [rung for rung in step.rungs if rung.time is None]
     title = f"{names.label(step.subject)}: {short(step.key)}, version {step.version}"
-    start, end = step.owner_time, max(times.values(), default=0)
-    last_time = next((time for observer, time in times.items() if spread and observer.node_id == spread.last), None)
-    if spread and last_time is not None:
-        # A step may start when the value is first sent, but the histogram waits for the owner's digest to announce it.
-        start, end = last_time - round(spread.seconds * 1e9), last_time
+    notes = []
+    if spread and any(observer.node_id == spread.last for observer in times):
+        there, late = _timed_delays(times, spread, dead, step.first_time)
         title += f", {spread.seconds:.2f} s"
+    else:
+        there = {observer: max(0, time - step.owner_time) / SECOND for observer, time in times.items()}
+        late = {}
+        if there and not missing:
+            notes.append("The figures above don't include this change, so its times may be longer than the slowest.")
+    if late:
+        notes.append(
+            "The figures above leave out the gray observers, because they had just joined or a peer considered them "
+            "dead. That can also happen to a healthy node, if the peer was paused or cut off."
+        )
     if missing:
         title += f", not confirmed on {counted(len(missing), 'node')}"
+        age = now - step.first_time
+        if age < _TIME_TO_SPREAD and all(rung.why in ("no-round", "not-read", None) for rung in missing):
+            title += " yet"
+            notes.insert(0, f"That is normal, because the change was first seen only {duration(age)} before the end.")
     return LadderChart(
         title,
-        there=[(names.number(node), max(0, time - start) / 1e9) for node, time in times.items() if time <= end],
-        late=[(names.number(node), (time - start) / 1e9) for node, time in times.items() if time > end],
-        lacking=missing,
+        there=[(names.number(observer), there[observer]) for observer in sorted(there, key=there.__getitem__)],
+        late=[(names.number(observer), seconds) for observer, seconds in late.items()],
+        lacking=[(names.number(rung.observer), WHY_BEHIND[rung.why]) for rung in missing],
+        notes=notes,
     )
+
+
+def _timed_delays(
+    times: Mapping[ChitchatId, int], spread: Spread, dead: Container[str], first_sent: int
+) -> tuple[dict[ChitchatId, float], dict[ChitchatId, float]]:
+    """Return the delays of the observers that the histogram waited for, and of the others, on the histogram's clock.
+
+    The histogram counts from the owner's digest to the last observer's confirmation. In a partial capture, ``times``
+    can be earlier than that confirmation, or as late as ``first_sent``, when the value itself was first captured.
+    """
+    last = next(observer for observer in times if observer.node_id == spread.last)
+    end = spread.counted_at
+    if spread.gave_up:
+        # The wait outlasted the last confirmation, so take the latest one from a node that it can't have given up on.
+        confirmations = [time for observer, time in times.items() if time <= end and observer.node_id not in dead]
+        end = max([times[last], *confirmations])
+    start = end - round(spread.seconds * SECOND)
+
+    there, late = {}, {}
+    for observer, time in times.items():
+        seconds = max(0, time - start) / SECOND
+        if observer == last:
+            there[observer] = spread.seconds
+        elif time <= max(end, first_sent):
+            there[observer] = min(seconds, spread.seconds)
+        else:
+            late[observer] = seconds
+    return there, late
 
 
 # --- traffic ---

@@ -20,17 +20,21 @@
   const BLUE = "#0072b2", ORANGE = "#d55e00", GREEN = "#009e73", PINK = "#b85f94", GREY = "#7f7f7f";
   /// The charts with a time axis. They share their margins and their zoom, so that a moment is in the same place in all.
   const TIME_CHARTS = ["members", "phi", "types", "digest"];
+  const TOOLTIP_SIZE = 13;
   /// Set while the page is being printed, because the charts then need a fixed width that fits the paper.
   let printWidth = null;
   /// Pixels per row in a chart with this many rows.
   const rowHeight = (rows) => rows > 40 ? 14 : 20;
 
-  /// Plotly interprets HTML-like tags in labels, so any string from a capture must go through `safe` or `fitted`.
+  /// Plotly interprets HTML-like tags in labels, so any string from a capture must go through `safe`, `fitted` or `tooltip`.
   const safe = (text) => String(text).replace(/&/g, "&amp;").replace(/</g, "&lt;").replace(/>/g, "&gt;");
   const counted = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
   const narrow = () => window.innerWidth < 600;
   /// Returns an escaped axis label. A name with more than `most` characters is replaced by its short form.
   const fitted = (text, data, most = narrow() ? 16 : 40) => safe(text.length > most ? data.short[text] : text);
+  /// Returns the escaped text of a tooltip. Plotly doesn't wrap long lines, which would run off the side of the chart.
+  const tooltip = (text) => timelineLayout.wrapped(text, Math.min(600, window.innerWidth - 120), TOOLTIP_SIZE).map(safe).join("<br>");
+  const { timeText } = timelineLayout;
   /// All panels are equally wide.
   function chartWidth() {
     const panel = document.querySelector(".cluster:not([hidden]) .panel");
@@ -46,7 +50,10 @@
       paper_bgcolor: "rgba(0,0,0,0)", plot_bgcolor: "rgba(0,0,0,0)", width: chartWidth(),
       font: { color: style("--ink"), size: narrow() ? 11 : 12, family: "system-ui, sans-serif" },
       margin: { l: 8, r: 16, t: 8, b: 8, pad: 2 }, height: 320, hovermode: "closest",
-      hoverlabel: { bgcolor: style("--box"), bordercolor: style("--ink"), font: { color: style("--ink") } },
+      hoverlabel: {
+        bgcolor: style("--box"), bordercolor: style("--ink"), align: "left",
+        font: { color: style("--ink"), size: TOOLTIP_SIZE, family: "system-ui, sans-serif" },
+      },
       legend: { orientation: "h", y: 1.02, yanchor: "bottom", x: 0 },
       ...more,
     };
@@ -58,13 +65,12 @@
 
   /// Returns the layout of a time chart. `frame` is from `Block.frame`, and `more` has the chart's own settings.
   function overTime(frame, more) {
-    const isDated = typeof frame.range[0] === "string";
-    const title = { text: isDated ? "time" : "seconds since the first message", standoff: 6, font: { size: 12, color: style("--soft") } };
+    const title = { text: frame.title, standoff: 6, font: { size: 12, color: style("--soft") } };
     return {
       height: 260, ...more, margin: { t: 8, b: 44, ...more.margin, ...frame.margin },
       /// On a touch screen, dragging has to scroll the page.
       dragmode: matchMedia("(pointer: coarse)").matches ? false : "zoom",
-      xaxis: { title, type: isDated ? "date" : "linear", range: [...frame.range], automargin: false, zeroline: false, ...more.xaxis },
+      xaxis: { ...timelineLayout.timeAxis(frame), title, automargin: false, ...more.xaxis },
       yaxis: { ...more.yaxis, fixedrange: true, automargin: false },
     };
   }
@@ -92,7 +98,7 @@
     /// Each member's condition over time. The div also holds the legend, and page.timeline.js does the layout.
     members(chart, data, picked, block) {
       const frame = block.frame();
-      const figure = timelineLayout.figure(data.members, frame, { safe, style });
+      const figure = timelineLayout.figure(data.members, frame, { safe, tooltip, style });
       return draw(chart.querySelector(".plot"), figure.traces, overTime(frame, figure.layout));
     },
 
@@ -118,7 +124,7 @@
         {
           type: "scatter", mode: "lines+markers", name: safe(name), line: { color: BLUE, width: 2 }, marker: { size: 4 },
           x: axis.at, y: values.map((tenths) => tenths === null ? null : tenths / 10), hoverinfo: "text",
-          hovertext: values.map((tenths, at) => `phi ${tenths === null ? "unknown" : (tenths / 10).toFixed(1)} at ${axis.at[at]}`),
+          hovertext: values.map((tenths, at) => tooltip(`phi ${tenths === null ? "unknown" : (tenths / 10).toFixed(1)} at ${timeText(axis.at[at])}`)),
         },
         {
           type: "scatter", mode: "lines", name: `threshold ${threshold}`, x: data.members.range, y: [threshold, threshold],
@@ -160,7 +166,7 @@
 
     /// How the selected version spread, with one bar per observer (LadderChart).
     ///   there:    [observer, seconds until it received the version]
-    ///   late:     the same, for observers that were considered dead. They are drawn in grey.
+    ///   late:     the same, for observers that the histogram didn't wait for. They are drawn in grey.
     ///   lacking:  [observer, why it doesn't have the version]. These are listed in a sentence instead of being drawn.
     ladder(chart, data, picked, block) {
       const ladder = data.spread.ladders[Number(picked.ladder)];
@@ -173,7 +179,7 @@
       for (const [node, reason] of ladder.lacking) (byReason[reason] ??= []).push(data.names[node]);
       const lacking = Object.entries(byReason).map(([reason, names]) => `${names.join(", ")} (${reason})`);
       summary.textContent = lacking.length ? `Not confirmed on ${lacking.join("; ")}.` : "No captured observer is behind.";
-      if (ladder.late.length) summary.textContent += " The gray observers weren't live at the time, so the figures above leave them out.";
+      for (const note of ladder.notes) summary.textContent += ` ${note}`;
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
       }
@@ -183,8 +189,10 @@
         type: "bar", orientation: "h", width: 0.7, hoverinfo: "text",
         marker: { color: there.map((_, at) => at < ladder.there.length ? BLUE : GREY) },
         x: there.map(([, seconds]) => seconds), y: there.map((_, at) => at),
-        hovertext: there.map(([node, seconds]) => `${safe(data.names[node])} after ${seconds.toFixed(3)} s`),
-        text: there.map(([, seconds]) => `${seconds.toFixed(2)} s`), textposition: "auto", constraintext: "none",
+        hovertext: there.map(([node, seconds]) => tooltip(`${data.names[node]} after ${seconds.toFixed(3)} s`)),
+        text: there.map(([, seconds]) => `${seconds.toFixed(2)} s`), constraintext: "none",
+        /// "auto" would leave a bar of length 0 without a label.
+        textposition: there.map(([, seconds]) => seconds ? "auto" : "outside"),
       }], {
         height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
         yaxis: {
@@ -203,7 +211,7 @@
       return draw(chart, Object.entries(types).map(([kind, counts]) => ({
         type: "scatter", mode: "lines", name: kind, x: axis.at, y: counts.map((count) => count / axis.width),
         line: { color: lines[kind][0], dash: lines[kind][1], width: 2 }, hoverinfo: "text",
-        hovertext: counts.map((count, at) => `${kind}: ${count} in ${axis.width} s at ${axis.at[at]}`),
+        hovertext: counts.map((count, at) => tooltip(`${kind}: ${count} in ${axis.width} s at ${timeText(axis.at[at])}`)),
       })), overTime(block.frame(), { showlegend: true, yaxis: { title: { text: "messages per second" }, rangemode: "tozero" } }));
     },
 
@@ -214,7 +222,7 @@
       if (!rows.length) return showText(chart, "No keys were sent.");
       return draw(chart, [{
         type: "bar", orientation: "h", marker: { color: BLUE }, x: rows.map(([, bytes]) => bytes), y: rows.map((_, at) => at),
-        width: 0.7, hoverinfo: "text", hovertext: rows.map(([prefix, bytes, count]) => `${safe(prefix)}: ${bytes} bytes in ${counted(count, "key-value pair")}`),
+        width: 0.7, hoverinfo: "text", hovertext: rows.map(([prefix, bytes, count]) => tooltip(`${prefix}: ${bytes} bytes in ${counted(count, "key-value pair")}`)),
       }], {
         height: 90 + rowHeight(rows.length) * rows.length, showlegend: false, xaxis: { title: { text: "bytes" } },
         yaxis: {
@@ -242,7 +250,7 @@
       const traces = [{
         type: "scatter", mode: "lines+markers", name: "largest Syn", x: axis.at, y: sizes, line: { color: BLUE, width: 2 },
         marker: { size: 4 }, hoverinfo: "text",
-        hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at] ?? "unknown"} entries at ${axis.at[at]}`),
+        hovertext: sizes.map((size, at) => tooltip(`${size} bytes, ${entries[at] ?? "unknown"} entries at ${timeText(axis.at[at])}`)),
       }, {
         type: "scatter", mode: "lines", name: "nodes can panic above this", x: data.members.range,
         y: [limit, limit], line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
@@ -279,7 +287,7 @@
     const only = (isWanted) => values.map((row) => row.map((value) => value !== null && isWanted(value) ? value : null));
     const shared = {
       type: "heatmap", xgap: grid, ygap: grid, hoverinfo: "text", hoverongaps: false,
-      hovertext: values.map((row, at) => row.map((value, to) => safe(hover(rows[at], columns[to], value)))),
+      hovertext: values.map((row, at) => row.map((value, to) => tooltip(hover(rows[at], columns[to], value)))),
     };
     const zeroGrey = "rgba(127,127,127,0.15)";
     /// Zeros have a trace of their own, so that the colour bar only covers the coloured cells.
@@ -373,11 +381,11 @@
       }
     }
 
-    /// Returns what the time charts have in common: their width, their side margins and the visible range of time.
+    /// Returns what the time charts have in common: their width, their side margins, the visible range of time and its title.
     frame() {
       const { members } = this.data, width = chartWidth();
       const margin = timelineLayout.margins(members, width, narrow());
-      return { width, margin, range: this.zoom ?? members.range, narrow: narrow() };
+      return { width, margin, range: this.zoom ?? members.range, title: this.data.time_title, narrow: narrow() };
     }
 
     /// Applies a zoom in one time chart to all of them. `change` has the layout attributes that the user changed.
@@ -411,6 +419,20 @@
     if (blocks[number] && !blocks[number].drawn) blocks[number].drawAll();
   }
 
+  /// Shows the target of a link such as "#c1-traffic", even if it is in another cluster's tab or in a folded section.
+  function reveal(hash) {
+    const target = document.getElementById(hash.slice(1));
+    const block = blocks.find(({ element }) => element.contains(target));
+    if (!block) return;
+    show(blocks.indexOf(block));
+    target.closest("details")?.setAttribute("open", "");
+    /// The page can't scroll all the way to the target until the charts below it take up their space.
+    for (const chart of target.closest("details")?.querySelectorAll(".chart") ?? []) block.draw(chart.dataset.chart);
+    target.scrollIntoView();
+    /// After a reload, the browser would scroll back to a position from when other sections were open.
+    history.scrollRestoration = "manual";
+  }
+
   /// Colours and labels are fixed when a chart is drawn, so redraw when the theme or the width changes. Hidden
   /// clusters have no width, so they wait until they are shown.
   function redraw() {
@@ -425,8 +447,10 @@
     resizeTimer = setTimeout(redraw, 150);
   });
   buttons.forEach((button, at) => button.addEventListener("click", () => show(at)));
+  addEventListener("hashchange", () => reveal(location.hash));
+  /// Clicking a link for the second time doesn't change the hash.
   for (const link of document.querySelectorAll("a[href^='#']")) {
-    link.addEventListener("click", () => document.querySelector(link.hash)?.closest("details")?.setAttribute("open", ""));
+    link.addEventListener("click", () => reveal(link.hash));
   }
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
   /// A printout includes the clusters that were never opened, and everything that is folded away.
@@ -440,6 +464,7 @@
     redraw();
   });
   show(0);
+  reveal(location.hash);
   /// Tells the browser tests that the first charts have been handed to Plotly. We don't wait for it to draw them.
   document.documentElement.dataset.drawn = "yes";
 })();

@@ -24,10 +24,11 @@ from scapy_chitchat.diagnosis.problem import duration
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.report import summary, texts
 from scapy_chitchat.report.charts import Charts, charts
+from scapy_chitchat.report.clock import PageClock
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.timeline import timeline
 from scapy_chitchat.util.text import counted, short
-from scapy_chitchat.util.times import Clock, date_text
+from scapy_chitchat.util.times import Clock
 
 
 @dataclass
@@ -73,6 +74,8 @@ def page(sections: list[ClusterSection], collector: Collector, facts: CaptureFac
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    clock = PageClock(clock, facts.first, facts.last)
+    environment.filters["with_units"] = clock.with_units
     # The page opens on the first section, so that has to be the one that needs attention.
     sections = sorted(sections, key=lambda section: summary.LEVELS.index(summary.headline(section.verdict).level))
     own_scripts = [without_maintainer_comments(_resource(name)) for name in ("page.timeline.js", "page.js")]
@@ -84,7 +87,8 @@ def page(sections: list[ClusterSection], collector: Collector, facts: CaptureFac
         files=[short(path) for path in facts.files],
         facts=facts,
         headline=summary.headline(facts.verdict),
-        began=date_text(facts.first),
+        began=clock.start_date(),
+        about_times=clock.explanation(),
         duration=duration(facts.last - facts.first),
         messages=counted(facts.messages, "message"),
         clusters=[_cluster_values(section, collector, facts, clock) for section in sections],
@@ -95,7 +99,7 @@ def page(sections: list[ClusterSection], collector: Collector, facts: CaptureFac
 
 
 def _cluster_values(
-    section: ClusterSection, collector: Collector, facts: CaptureFacts, clock: Clock
+    section: ClusterSection, collector: Collector, facts: CaptureFacts, clock: PageClock
 ) -> dict[str, object]:
     """Return the values that the page's template shows of one cluster."""
     collected = collector.clusters[section.state.cluster_id or ""]

@@ -25,6 +25,48 @@ const timelineLayout = (() => {
     return `${characters.join("")}…`;
   }
 
+  /// A large heatmap has tens of thousands of tooltips, but they share a few hundred words.
+  const wordWidths = new Map();
+  function wordWidth(word, size) {
+    const key = `${size} ${word}`;
+    if (!wordWidths.has(key)) wordWidths.set(key, textWidth(word, size, true));
+    return wordWidths.get(key);
+  }
+
+  /// Splits a string into lines that fit in `room` pixels, even in bold. A word that is too wide by itself is split at
+  /// its punctuation, or as a last resort between any two characters.
+  function wrapped(text, room, size) {
+    const splitIfTooWide = (pattern) => (piece) => wordWidth(piece, size) <= room ? [piece] : piece.split(pattern);
+    const pieces = text.split(/(?<= )/).flatMap(splitIfTooWide(/(?<=[-.:/])/)).flatMap(splitIfTooWide(/(?:)/u));
+    const lines = [""];
+    let used = 0;
+    for (const piece of pieces) {
+      const width = wordWidth(piece, size);
+      if (used + width > room) {
+        lines.push("");
+        used = 0;
+      }
+      lines[lines.length - 1] += piece;
+      used += width;
+    }
+    return lines;
+  }
+
+  const timeText = (time) => typeof time === "string" ? time : `+${time.toFixed(1)} s`;
+
+  /// Returns the settings that all time axes share, so that they put the same ticks in the same places.
+  function timeAxis(frame) {
+    const isDated = typeof frame.range[0] === "string";
+    const plotWidth = frame.width - frame.margin.l - frame.margin.r;
+    return {
+      type: isDated ? "date" : "linear", range: [...frame.range], zeroline: false, tickangle: 0,
+      /// An overlaid axis would default to "sync", which derives its ticks from pixels and can be a second off.
+      tickmode: "auto",
+      /// On a top axis, Plotly repeats the date with every time, so fewer labels fit. 0 leaves the number up to it.
+      nticks: isDated ? Math.max(2, Math.floor(plotWidth / 90)) : 0,
+    };
+  }
+
   /// Converts between the axis's times, which may be date strings, and numbers that we can calculate with.
   const toNumber = (time) => typeof time === "string" ? Date.parse(`${time.slice(0, 23).replace(" ", "T")}Z`) : time;
   const toDate = (number) => new Date(number).toISOString().slice(0, -1).replace("T", " ");
@@ -96,8 +138,8 @@ const timelineLayout = (() => {
   }
 
   /// Returns Plotly's traces and layout. `frame` has the chart's `width`, its `margin`, the visible `range` of time and
-  /// `narrow`. `page` has the helpers `safe` and `style` from page.js.
-  function figure(timeline, frame, { safe, style }) {
+  /// `narrow`. `page` has the helpers `safe`, `tooltip` and `style` from page.js.
+  function figure(timeline, frame, { safe, tooltip, style }) {
     const { rows } = timeline;
     const [start, end] = frame.range.map(toNumber);
     const plotWidth = frame.width - frame.margin.l - frame.margin.r;
@@ -105,7 +147,6 @@ const timelineLayout = (() => {
     const pixel = (time) => (toNumber(time) - start) / perPixel;
     const isDated = typeof timeline.range[0] === "string";
     const timeAt = (at) => isDated ? toDate(start + at * perPixel) : start + at * perPixel;
-    const timeText = (time) => isDated ? time : `+${time.toFixed(1)}`;
     const bold = (text, isBold) => isBold ? `<b>${safe(text)}</b>` : safe(text);
 
     const isCrowded = rows.length > 24;
@@ -128,8 +169,8 @@ const timelineLayout = (() => {
         marker: { color: style(`--${look}`), line: { width: 0 }, pattern: look === "unknown" ? hatching : {} },
         hoverinfo: "text", textposition: "none",
         hovertext: shown.map((bar) => [
-          bold(bar.name, true), safe(isPiece(bar) ? withTotals(bar) : bar.label), safe(bar.detail),
-          `${timeText(bar.since)} to ${timeText(bar.until)} (${bar.length})`,
+          `<b>${tooltip(bar.name)}</b>`, tooltip(isPiece(bar) ? withTotals(bar) : bar.label), tooltip(bar.detail),
+          tooltip(`${timeText(bar.since)} to ${timeText(bar.until)} (${bar.length})`),
         ].filter(Boolean).join("<br>")),
       };
     });
@@ -152,7 +193,7 @@ const timelineLayout = (() => {
         color: restarts.map((restart) => style(restart.is_trouble ? "--ink" : "--link")),
         line: { color: style("--panel"), width: 1 },
       },
-      hovertext: restarts.map((restart) => `${bold(restart.name, true)}<br>restarted at ${timeText(restart.time)}`),
+      hovertext: restarts.map((restart) => `<b>${tooltip(restart.name)}</b><br>${tooltip(`restarted at ${timeText(restart.time)}`)}`),
     });
 
     const nameSize = isCrowded || frame.narrow ? 12 : 13;
@@ -192,15 +233,11 @@ const timelineLayout = (() => {
         height: margin.t + margin.b + rowHeight * rows.length,
         /// Grid lines would run through the captions.
         xaxis: { showgrid: !frame.narrow },
-        xaxis2: {
-          overlaying: "x", side: "top", range: [...frame.range], showgrid: false, zeroline: false, tickangle: 0,
-          /// At the top, Plotly repeats the date with every time, so fewer labels fit. 0 leaves the number up to it.
-          nticks: isDated ? Math.floor(plotWidth / 90) : 0,
-        },
+        xaxis2: { ...timeAxis(frame), overlaying: "x", side: "top", showgrid: false },
         yaxis: { visible: false, fixedrange: true, range: [top + rows.length, top] },
       },
     };
   }
 
-  return { margins, figure };
+  return { margins, figure, timeAxis, timeText, wrapped };
 })();

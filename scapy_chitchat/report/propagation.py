@@ -31,6 +31,10 @@ class Spread(NamedTuple):
 
     seconds: float
     last: str
+    counted_at: int
+    """When the engine stopped waiting for the version, in nanoseconds since 1970."""
+    gave_up: bool
+    """True if it stopped because a node was declared dead, rather than because ``last`` received the version."""
 
 
 @dataclass(slots=True)
@@ -55,6 +59,9 @@ class ChangeTimes:
         """By observer: how often it was the last one to get a version."""
         self.recent: dict[tuple[str | None, int | None, int], Spread] = {}
         """The latest versions that have spread, by node_id, generation_id and version."""
+        self.deaths: Counter[str] = Counter()
+        """By node_id: how often a peer has declared it dead."""
+        self._last_death_time: int | None = None
         self._keys_by_version: dict[tuple[str | None, int | None], dict[int, str]] = {}
         """The keys of recent versions, by node_id and generation_id."""
 
@@ -65,6 +72,11 @@ class ChangeTimes:
             keys[event.version] = event.key
             if len(keys) > _MAX_VERSIONS:
                 del keys[next(iter(keys))]
+
+    def died(self, event: Event) -> None:
+        """Remember a "dead" event, which makes the engine stop waiting for that node."""
+        count_bounded(self.deaths, event.node_id or "", _MAX_OBSERVERS)
+        self._last_death_time = event.time
 
     def propagated(self, event: Event) -> None:
         """Count a "propagated" event: a version has spread."""
@@ -81,6 +93,7 @@ class ChangeTimes:
             times.longest = max(times.longest, seconds)
         if isinstance(event.last, str):
             count_bounded(self.last, event.last, _MAX_OBSERVERS)
-            self.recent[event.node_id, event.generation_id, event.version] = Spread(seconds, event.last)
+            spread = Spread(seconds, event.last, event.time, gave_up=event.time == self._last_death_time)
+            self.recent[event.node_id, event.generation_id, event.version] = spread
             if len(self.recent) > _MAX_RECENT:
                 del self.recent[next(iter(self.recent))]

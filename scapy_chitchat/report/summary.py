@@ -68,6 +68,11 @@ class Tally(NamedTuple):
     is_trouble: bool
     members: int
 
+    @property
+    def text(self) -> str:
+        """The label and the count. "1 Syns rejected" would seem to count Syns, so the count has its own noun."""
+        return f"{self.label}: {counted(self.members, 'member')}"
+
 
 def tallies(members: Members, time: int) -> list[Tally]:
     """Count the members by their status at a time, worst first."""

@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Opens reports in Chromium, to test the charts that page.js draws and the page's defences against hostile input."""
 
+import re
 import socket
+from itertools import pairwise
 
 import pytest
 
 from scapy_chitchat.util.text import printable
 from tests.support import PCAPS
 from tests.support.browser import browser_skip_reason, chromium, open_page
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
-from tests.support.member_views import RESTARTS_THEN_DEATH_PCAP
+from tests.support.member_views import METASTORE_KILLED_PCAP, RESTARTS_THEN_DEATH_PCAP
 from tests.support.trust.reactions import ReactionStory, seed_of
 from tests.support.trust.simulation import Simulation, write_simulated_capture
 from tests.support.waiting import wait_until, wait_until_equal
@@ -80,6 +82,62 @@ def test_every_chart_is_drawn_without_errors_or_network_requests(browser, story_
         assert page.is_hidden("section[data-cluster='0']")
         assert tab.errors == []
         assert tab.requests == []
+
+
+@pytest.mark.parametrize(("capture", "width"), [(STORY_PCAP, 390), (RESTARTS_THEN_DEATH_PCAP, 1280)])
+def test_top_axis_has_the_same_dates_as_the_bottom_one_and_they_do_not_overlap(browser, tmp_path, capture, width):
+    output_of("report", capture, "--utc", "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html", width) as tab:
+        plot = tab.page.locator("[data-chart=members] .plot").first
+        top, bottom = (" ".join(plot.locator(ticks).all_text_contents()) for ticks in (".x2tick", ".xtick"))
+        time_of_day = re.compile(r"\d+:[\d:]+")
+        assert time_of_day.findall(top) == time_of_day.findall(bottom) != []
+        boxes = [label.bounding_box() for label in plot.locator(".x2tick text").all()]
+        assert all(left["x"] + left["width"] < right["x"] for left, right in pairwise(boxes))
+        assert plot.locator(".xtitle").text_content() == "time (UTC)"
+
+
+def test_tooltips_with_long_names_fit_on_a_phone(browser, tmp_path):
+    hover_over_everything = """plot => plot.calcdata.flatMap((points, curveNumber) => {
+        const { type, z, hoverinfo } = plot.data[curveNumber];
+        if (hoverinfo !== "text") return [];
+        const targets = type === "heatmap"
+            ? z.flatMap((row, yval) => row.map((_, xval) => ({ xval, yval })))
+            : points.map((_, pointNumber) => [{ curveNumber, pointNumber }]);
+        return targets.flatMap(target => {
+            Plotly.Fx.unhover(plot);
+            Plotly.Fx.hover(plot, target);
+            const chart = plot.getBoundingClientRect();
+            return [...plot.querySelectorAll(".hovertext text")].map(text => {
+                const box = text.getBoundingClientRect();
+                return [text.textContent, chart.left <= box.left && box.right <= chart.right];
+            });
+        });
+    })"""
+    output_of("report", METASTORE_KILLED_PCAP, "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html", 390) as tab:
+        expand_sections(tab.page)
+        assert "0.00 s" in tab.page.locator("[data-chart=ladder] .bartext").all_text_contents()
+        for chart in ("members", "ladder", "prefixes", "unanswered"):
+            plot = tab.page.locator(f"[data-chart={chart}].js-plotly-plot, [data-chart={chart}] .js-plotly-plot")
+            tooltips = plot.evaluate(hover_over_everything)
+            assert tooltips, chart
+            assert [text for text, fits in tooltips if not fits] == []
+
+
+def test_address_with_a_link_opens_its_tab_and_section(browser, story_report):
+    with open_page(browser, story_report) as tab:
+        page = tab.page
+        page.evaluate("location.hash = '#c1-traffic'")
+        wait_until(lambda: page.is_visible("section[data-cluster='1'] [data-chart=types] .main-svg"))
+        page.reload()
+        wait_until(lambda: page.is_visible("section[data-cluster='1'] [data-chart=types] .main-svg"))
+        assert 0 <= round(page.locator("#c1-traffic").bounding_box()["y"]) < 450
+
+        page.evaluate("location.hash = '#%no such section'")
+        page.reload()
+        assert page.is_visible("#c0-title")
+        assert tab.errors == []
 
 
 def test_dropdowns_redraw_charts_and_hovering_shows_a_tooltip(browser, story_report):

@@ -11,6 +11,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report import charts
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples
+from scapy_chitchat.report.propagation import Spread
 from scapy_chitchat.util.times import Clock
 from scapy_chitchat.util.units import SECOND
 from tests.support.captures import THREE_NODES_PCAP
@@ -58,6 +59,19 @@ def test_matrix_leaves_out_an_observer_that_has_not_been_heard_from_lately():
     stale, *others = state.nodes
     state = replace(state, nodes=[replace(stale, last_spoke=state.time - 20 * SECOND), *others])
     assert charts._matrix(state, NAMES).observers == sorted(node.node_id for node in others)
+
+
+def test_live_observer_is_not_late_if_the_wait_for_a_version_ended_with_a_death():
+    spread = Spread(2.0, "alice", counted_at=9 * SECOND, gave_up=True)
+    times = {ALICE: 1 * SECOND, BOB: 3 * SECOND, CAROL: 5 * SECOND}
+    there, late = charts._timed_delays(times, spread, dead={"carol"}, first_sent=SECOND)
+    assert (set(there), set(late)) == ({ALICE, BOB}, {CAROL})
+
+
+def test_observer_is_not_late_just_because_the_value_was_captured_late():
+    spread = Spread(2.0, "alice", counted_at=3 * SECOND, gave_up=False)
+    times = dict.fromkeys([ALICE, BOB], 4 * SECOND)
+    assert charts._timed_delays(times, spread, dead=(), first_sent=4 * SECOND) == ({ALICE: 2, BOB: 2}, {})
 
 
 def statistics_with_traffic_at(seconds):
