@@ -31,7 +31,8 @@ class GossipSocket(SuperSocket):
 
     Its ``sr`` and ``sr1`` methods work like those of Scapy's sockets. Packets are sent from the socket, so you
     don't have to set their source address or port. Both discard any datagrams that arrived before the call. They
-    raise OSError if no request can be sent. If only some can't, you get a warning, or without a timeout, the error.
+    raise OSError if no request can be sent. If only some of them can't, you get a warning. Without a timeout, the
+    error is raised instead.
     """
 
     nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets

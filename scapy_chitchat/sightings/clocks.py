@@ -180,7 +180,7 @@ class Clocks:
         yield from self._jump_reports
 
     def losses(self) -> list[str]:
-        """Return the lines about those captures that had messages too late to be put in order."""
+        """Return one line per capture whose messages came too late to be put in order."""
         return [self._describe_offset(capture) for capture in sorted(self._late)]
 
     def _is_worth_reporting(self, capture: int) -> bool:

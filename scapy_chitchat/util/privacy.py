@@ -59,7 +59,8 @@ class Privacy:
 
     def make_folder(self, path: _Path) -> None:
         """Create a folder that protects whatever is put into it. Any missing parents are ordinary folders."""
-        os.makedirs(os.path.dirname(os.path.abspath(path)), exist_ok=True)
+        path = os.path.abspath(path)  # it may end in "/."
+        self.as_owner(lambda: os.makedirs(os.path.dirname(path), exist_ok=True))
         os.mkdir(path, _FOLDER_PERMISSIONS[self.permissions(path)])
         self._give_to_owner(path)
 
@@ -71,9 +72,13 @@ class Privacy:
         if not self.is_private or not hasattr(os, "getuid"):  # Windows has no such permissions
             return
         mode = stat.S_IMODE(os.stat(file).st_mode)
-        if mode & stat.S_IRWXO:
-            with suppress(OSError):
+        try:
+            if mode & stat.S_IRWXO:
                 os.chmod(file, mode & ~stat.S_IRWXO)
+        except OSError as error:
+            is_in_as_owner = os.getuid() == 0 and os.geteuid() != 0
+            if is_in_as_owner and isinstance(error, PermissionError):
+                raise  # so that it tries again as root
         if os.stat(file).st_mode & stat.S_IROTH:
             self.warn(
                 f"other users can read {one_line(os.fspath(name))}, and we can't change that: run chmod o-r on it"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides which unreadable files in a folder matter, and lists the others in a few lines however many there are."""
+"""Decides which unreadable files in a folder are errors, and briefly tells the user about the ones that are skipped."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.util.text import counted, one_line
 
-_CAPTURE_NAME = re.compile(r"\.(pcapng|pcap|cap)[0-9]*(\.(gz|xz|zst|lz4|bz2))*($|\?)", re.IGNORECASE)
+_CAPTURE_NAME = re.compile(r"\.(pcapng|pcap|cap)([._-]?[0-9]+)*+(\.(gz|xz|zst|lz4|bz2))*($|\?)", re.IGNORECASE)
 _COMPRESSION_SUFFIX = re.compile(r"(\.(gz|xz|zstd?|lz4|bz2|lzma|lzo|lz|br|z|zip|7z))+$", re.IGNORECASE)
 """This includes formats that we can't decompress, because ``tcpdump -z`` can run any program."""
 _MAX_EXPLAINED = 3
@@ -31,18 +31,24 @@ def is_named_like_a_capture(path: str) -> bool:
 
 def meant_as_captures(unreadable: Sequence[str], readable: Sequence[str]) -> Iterator[str]:
     """Yield the ``unreadable`` files of a folder that are named like a capture, or like a ``readable`` one."""
-    readable_paths = set(readable)
+    readable_paths = set(map(without_compression, readable)) if unreadable else set()
     series = set(map(_without_digits_and_compression, readable)) if unreadable else set()
     for path in unreadable:
-        uncompressed = _COMPRESSION_SUFFIX.sub("", path)
-        if uncompressed in readable_paths:  # it's still being compressed, and we read the original instead
+        uncompressed = without_compression(path)
+        is_compressed = uncompressed != path
+        if is_compressed and uncompressed in readable_paths:  # it's being compressed, and we read the original instead
             continue
         if is_named_like_a_capture(uncompressed) or _without_digits_and_compression(path) in series:
             yield path
 
 
+def without_compression(path: str) -> str:
+    """Return a path without suffixes such as ``.gz``."""
+    return _COMPRESSION_SUFFIX.sub("", path)
+
+
 def _without_digits_and_compression(path: str) -> str:
-    return re.sub(r"\d+", "", _COMPRESSION_SUFFIX.sub("", path))
+    return re.sub(r"\d+", "", without_compression(path))
 
 
 def skipped_notes(skipped: Sequence[SkippedFile]) -> list[str]:

@@ -33,7 +33,7 @@ class ExportPermissions(AbstractContextManager["ExportPermissions"]):
             return
         if not os.path.lexists(self._folder):
             privacy.make_folder(self._folder)
-        self._closes_folder = _is_ours_to_close(self._folder)
+        self._closes_folder = _is_ours_to_close(self._folder, privacy)
         is_protected = self._closes_folder or not os.stat(self._folder).st_mode & stat.S_IXOTH
         if not is_protected or any(map(os.path.islink, self._subfolders())):  # a link may lead out of the folder
             self.for_files = privacy.permissions(os.path.join(self._folder, notes.FOLDER))
@@ -56,10 +56,11 @@ class ExportPermissions(AbstractContextManager["ExportPermissions"]):
                     self._privacy.give_contents_to_owner(path)
 
 
-def _is_ours_to_close(folder: str) -> bool:
-    """Return False if we may not change a folder's mode, or if other people use it for other things."""
+def _is_ours_to_close(folder: str, privacy: Privacy) -> bool:
+    """Return False if a folder belongs to someone else, or if other people use it for other things."""
     status = os.stat(folder)
-    may_change = os.geteuid() in (0, status.st_uid)
+    is_callers = privacy.owner is not None and status.st_uid == privacy.owner.uid
+    is_ours = is_callers or status.st_uid == os.geteuid()
     is_for_everyone = status.st_mode & stat.S_IWOTH  # as /tmp is
     has_other_files = any(name not in _SUBFOLDERS and not is_unfinished_file(name) for name in os.listdir(folder))
-    return may_change and not is_for_everyone and not has_other_files
+    return is_ours and not is_for_everyone and not has_other_files

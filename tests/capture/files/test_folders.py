@@ -3,6 +3,7 @@
 
 import gzip
 import os
+import random
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from scapy_chitchat import analyze_captures
 from scapy_chitchat.capture import CaptureError, expand
 from scapy_chitchat.capture.files.compression import DECOMPRESSORS
 from scapy_chitchat.capture.files.sources import list_captures
+from tests.support.capture_files import pcap_bytes
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.programs import needs_library
@@ -105,11 +107,23 @@ def test_named_pipe_is_skipped_without_blocking_and_a_broken_link_only_if_it_is_
 
 
 @pytest.mark.parametrize("form", ["{}", FOLDER_URL], ids=["folder", "URL"])
-@pytest.mark.parametrize("name", ["b.pcap", "b.pcapng3.gz", "b.pcap.br", "dump-19", "dump-19.xz"])
+@pytest.mark.parametrize(
+    "name",
+    ["b.pcap", "b.pcapng3.gz", "b.pcap.br", "a.pcap.1", "a.pcap.2.lz4", "a.pcap-20270108.gz", "dump-19", "dump-19.xz"],
+)
 def test_unreadable_file_that_is_named_like_a_capture_counts_as_one(folder, form, name):
     (folder / "dump-18.gz").write_bytes(gzip.compress(HEALTHY_CAPTURE))
     (folder / name).write_bytes(bytes(100))
     assert name in expanded_names(form.format(folder.as_posix()))
+
+
+@pytest.mark.parametrize("missing_bytes", [0, 20])
+def test_compressed_file_is_only_skipped_if_it_is_a_copy_of_its_twin(tmp_path, missing_bytes):
+    this_round, last_round = (pcap_bytes([random.Random(seed).randbytes(500)] * 2) for seed in (1, 2))
+    for name, compressed in ("ring.pcap0", this_round), ("ring.pcap1", last_round):
+        (tmp_path / name).write_bytes(this_round)
+        (tmp_path / f"{name}.gz").write_bytes(gzip.compress(compressed)[: -missing_bytes or None])
+    assert expanded_names(tmp_path) == ["ring.pcap0", "ring.pcap1", "ring.pcap1.gz"]
 
 
 def test_files_of_a_running_rotation_and_other_clutter_are_skipped(folder):

@@ -5,6 +5,7 @@ import os
 import shutil
 import stat
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -15,6 +16,8 @@ from scapy_chitchat.fuzz.coverage.corpus import Corpus, write_case
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
+from scapy_chitchat.util.output_files import write_whole
+from scapy_chitchat.util.privacy import Privacy, privacy_of
 from tests.cli.outputs.output_options import OUTPUT_FILES, OUTPUT_FOLDERS
 from tests.support.commands import run
 from tests.support.fuzzing import CONTEXT, sample_finding
@@ -156,6 +159,34 @@ def test_result_belongs_to_whoever_ran_sudo(write, monkeypatch, writer, state):
     write(writer)
     results = Path("out").rglob("*.pcapng") if writer in ADD_TO_FOLDER else [Path("out"), *Path("out").rglob("*")]
     assert {path.stat().st_uid for path in results} == {OTHER_ID}
+
+
+@needs_root
+def test_sudo_protects_a_public_file_that_the_caller_can_write_but_does_not_own(monkeypatch):
+    with TemporaryDirectory() as folder:  # the caller can't enter pytest's own folders
+        os.chown(folder, OTHER_ID, OTHER_ID)
+        capture, output = Path(folder, "in.pcap"), Path(folder, "out")
+        capture.touch(0o600)
+        output.touch()
+        output.chmod(0o666)
+        monkeypatch.setenv("SUDO_UID", str(OTHER_ID))
+        write_whole(output, b"keys", privacy_of([capture]))
+        assert (mode_of(output), output.read_bytes()) == ("660", b"keys")
+
+
+@needs_root
+def test_export_leaves_another_user_s_folder_open_and_makes_the_tables_private(write):
+    os.chmod("in.pcap", 0o600)
+    os.mkdir("out")
+    os.chown("out", OTHER_ID, OTHER_ID)
+    write("export -o")
+    assert mode_of("out") == "755"
+    assert {mode_of(path) for path in Path("out").rglob("*") if path.is_file()} == {"600"}
+
+
+def test_new_private_folder_may_end_in_a_dot(tmp_path):
+    Privacy(is_private=True).make_folder(os.path.join(tmp_path, "new", "."))
+    assert (tmp_path / "new").is_dir()
 
 
 @pytest.mark.parametrize("chmod", [Mock(side_effect=PermissionError), Mock()], ids=["refused", "ignored"])
