@@ -16,8 +16,8 @@ import pytest
 
 from tests.support.tsharks import Tshark
 
-INFO_COLUMN = 6
-"""The position of Info among Wireshark's default columns."""
+INFO_COLUMN = -1
+"""Info is the last of Wireshark's default columns, whose number depends on the version."""
 
 
 class Sharkd:

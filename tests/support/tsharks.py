@@ -144,7 +144,7 @@ class Tshark:
 
     def quick_command(self, program: str = "tshark") -> list[str]:
         """Like ``command``, but without UNUSED_DATA, which is over a third of Wireshark 4.0's start-up time."""
-        data_folder = self.root / "usr/share/wireshark"
+        data_folder = self.data_folder()
         if not (data_folder / "manuf").exists():  # newer versions have the largest lists built in
             return self.command(program)
         trimmed = world_readable_folder(self.root) / "data"
@@ -154,6 +154,21 @@ class Tshark:
                 if path.name not in UNUSED_DATA:
                     (trimmed / path.name).symlink_to(self.inside(path))
         return self.command(program, WIRESHARK_DATA_DIR=self.inside(trimmed))
+
+    @cache  # noqa: B019
+    def data_folder(self) -> Path:
+        """Return the folder with the files that come with Wireshark, such as its coloring rules."""
+        command = [*self.command_prefix(), "tshark", "-G", "folders"]
+        folders = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        match = re.search(r"^Global configuration:\s*(.*)", folders, re.MULTILINE)
+        assert match, folders
+        return self.root / match[1].removeprefix("/")
+
+    def program(self) -> str:
+        """Return the full path of the tshark program on its own system."""
+        path = "/usr/bin/tshark" if self.folder else shutil.which("tshark")
+        assert path
+        return path
 
     def inside(self, path: Path) -> str:
         """Return a path below ``root`` as this tshark sees it."""
@@ -172,8 +187,14 @@ class Tshark:
 
     def is_lenient(self) -> bool:
         """Return whether it accepts some corrupt blocks that a node rejects, as libzstd did before 1.5.7."""
-        command = [*self.command_prefix(), "pkg-config", "--atleast-version=1.5.7", "libzstd"]
-        return self.in_c and subprocess.run(command).returncode != 0
+        if self.in_c:
+            command = [*self.command_prefix(), "pkg-config", "--atleast-version=1.5.7", "libzstd"]
+            return subprocess.run(command).returncode != 0
+        if self.version() < (4, 4):  # Lua has no access to Wireshark's own zstd
+            return False
+        # The version that it runs with comes after the one that it was compiled with.
+        versions = re.findall(r"Zstandard (\d+)\.(\d+)\.(\d+)", _version_text(*self.command_prefix()))
+        return bool(versions) and tuple(map(int, versions[-1])) < (1, 5, 7)
 
     @cache  # noqa: B019  (there are only a few instances)
     def home(self) -> Path:
@@ -262,8 +283,12 @@ def can_run_tshark_as_nobody() -> bool:
 
 
 @cache
+def _version_text(*command_prefix: str) -> str:
+    return subprocess.run([*command_prefix, "tshark", "--version"], capture_output=True, text=True, check=True).stdout
+
+
 def _version(*command_prefix: str) -> tuple[int, ...]:
-    output = subprocess.run([*command_prefix, "tshark", "--version"], capture_output=True, text=True, check=True).stdout
+    output = _version_text(*command_prefix)
     match = re.search(r"\d+\.\d+\.\d+", output)
     assert match, output
     return tuple(map(int, match[0].split(".")))
@@ -312,10 +337,14 @@ def all_compiled(*, mark_repeats: bool = True) -> list[Any]:
 def c_plugin_skip_reason(command_prefix: Sequence[str] = ()) -> str:
     """Return why the C plugin can't be built, or an empty string if it can."""
     try:
-        plugin.built_for(command_prefix)
+        headers = plugin.built_for(command_prefix)
     except (plugin.CannotBuildError, OSError) as error:
         return str(error)
-    return "" if command_prefix else program_skip_reason("cc")
+    if command_prefix:
+        return ""
+    if shutil.which("tshark") and headers != "{}.{}".format(*_version()):
+        return f"the headers are those of Wireshark {headers}, so point PKG_CONFIG_PATH at those of your tshark"
+    return program_skip_reason("cc")
 
 
 _WITH_LUA, _WITH_C = all_tsharks(), all_compiled()

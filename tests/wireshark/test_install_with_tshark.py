@@ -2,6 +2,7 @@
 """Tests that a real tshark loads the dissector from where ``wireshark install`` puts it."""
 
 import os
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -41,7 +42,7 @@ def user_home(tshark, home, monkeypatch):
     monkeypatch.setenv("HOME", str(user_home))
 
     chroot = f"{shutil.which('chroot')} --userspec={NOBODY_UID}:{NOBODY_UID} {tshark.root}"
-    (folder / "tshark").write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/tshark "$@"\n')
+    (folder / "tshark").write_text(f'#!/bin/sh\nexec {chroot} {shlex.quote(tshark.program())} "$@"\n')
     (folder / "tshark").chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
 
@@ -53,12 +54,13 @@ def user_home(tshark, home, monkeypatch):
 
 
 @every_tshark
-def test_install_confirms_that_tshark_loads_the_dissector(user_home):
+def test_install_confirms_that_tshark_loads_the_dissector(tshark, user_home):
     assert "tshark loaded the dissector" in output_of("wireshark", "install", "--profile")
 
     assert (user_home / PERSONAL_PLUGINS / FILE_NAME).exists()
-    colouring_rules = (user_home / ".config/wireshark/profiles/chitchat/colorfilters").read_text("utf-8")
-    assert "@ICMP errors@" in colouring_rules  # one of Wireshark's own, from the data folder that tshark reported
+    name = "coloring_rules.jsonc" if tshark.version() >= (5,) else "colorfilters"
+    colouring_rules = (user_home / ".config/wireshark/profiles/chitchat" / name).read_text("utf-8")
+    assert "ICMP errors" in colouring_rules  # one of Wireshark's own, from the data folder that tshark reported
 
 
 @pytest.mark.long

@@ -24,7 +24,7 @@ BUTTONS = {display_filter.label: display_filter.button for display_filter in FIL
 
 def lines_with_profile(tshark, capture, *options):
     settings = world_readable_folder(tshark.root) / "settings"
-    profile.install(settings, tshark.root / "usr/share/wireshark")
+    profile.install(settings, tshark.data_folder())
     command = [*tshark.command(WIRESHARK_CONFIG_DIR=tshark.inside(settings)), "-C", profile.NAME, *tshark.dissector()]
     result = subprocess.run([*command, *options, "-r", tshark.path_of(capture)], capture_output=True, text=True)
     assert error_lines(result.stderr) == []
@@ -157,6 +157,8 @@ def build_filter_checker(tshark):
     source = tshark.path_of(Path(__file__).with_name("filter_bar.c"))
     pkg_config = [*tshark.command_prefix(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]
     flags = [*subprocess.check_output(pkg_config, text=True).split(), "-lwiretap", "-lwsutil"]
+    flags += [f"-Wl,-rpath,{flag.removeprefix('-L')}" for flag in flags if flag.startswith("-L")]
+    flags.append(f'-DTSHARK="{tshark.program()}"')
     subprocess.run([*tshark.command_prefix(), "cc", "-o", program, source, *flags], check=True)
     return program
 
