@@ -16,6 +16,7 @@ WHY_BEHIND: dict[Why | None, str] = {
     "stuck": "a value is too large for a datagram",
     "not-read": "sent, but not confirmed",
     "silent": "no recent messages captured",
+    "contradicted": "it may have another change instead",
     None: "not yet",
 }
 """The wording for each reason why a version hasn't been seen on an observer."""
