@@ -11,11 +11,16 @@ from functools import cache
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from scapy.layers.inet import IP, UDP
+from scapy.utils import wrpcap
+
 from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding
 from scapy_chitchat.node.members import Member, Membership
+from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.records.codec import decode, encode
 from tests.support import PCAPS
 from tests.support.commands import run
+from tests.support.scripted_messages import A, Entry, Section, delta_records, digest_records, kv
 
 STORY = str(PCAPS / "story.pcap.gz")
 GC_RESETS = str(PCAPS / "v0-gc-resets.pcap.gz")
@@ -33,11 +38,13 @@ JSON_COMMANDS = (
     ("state", STORY),
     ("timeline", STORY),
     ("follow", "*", EMPTIED_NODES),
+    ("follow", "*", "CONTRADICTED"),
     ("fuzz generate", "-c", "200"),
     ("probe", "NODE", "--cluster", "prod", "--watch", "0.01"),
     ("replay", "--to", "NODE", "--type", "Syn", "--asap", "--cluster-id", "prod", THREE_NODES),
 )
-"""The commands to run with ``--json``. NODE is replaced by a node's address, and FUZZED by a capture of fuzz cases."""
+"""The commands to run with ``--json``. NODE is replaced by a node's address, FUZZED by a capture of fuzz cases, and
+CONTRADICTED by a capture with two different changes under one version."""
 
 
 @contextmanager
@@ -61,6 +68,14 @@ def answering() -> Iterator[str]:
         thread.join()
 
 
+def _write_contradiction(path: str) -> None:
+    """Write a capture in which a node sends two different values under version 1."""
+    digest = digest_records({A: Entry(heartbeat=2, max_version=1)})
+    acks = [Ack(delta=delta_records([Section(A, [kv("k", version=1, value=value)])])) for value in "ab"]
+    headers = IP(src="127.0.0.1", dst="127.0.0.2") / UDP(sport=7280, dport=7280)
+    wrpcap(path, [headers / encode(message) for message in (Syn(cluster_id="c", digest=digest), *acks)])
+
+
 @cache
 def printed_keys() -> dict[str, set[str]]:
     """Return the paths of the JSON keys that each command prints. This takes seconds, so the tests share the result."""
@@ -68,7 +83,9 @@ def printed_keys() -> dict[str, set[str]]:
     with answering() as node, TemporaryDirectory() as folder:
         fuzzed_capture = f"{folder}/fuzzed.pcapng"
         run("fuzz", "generate", "-c", "50", "-w", fuzzed_capture)
-        placeholders = {"NODE": node, "FUZZED": fuzzed_capture}
+        contradicted_capture = f"{folder}/contradicted.pcap"
+        _write_contradiction(contradicted_capture)
+        placeholders = {"NODE": node, "FUZZED": fuzzed_capture, "CONTRADICTED": contradicted_capture}
         for command, *template in JSON_COMMANDS:
             arguments = [placeholders.get(word, word) for word in template]
             result = run(*command.split(), *arguments, "--json")

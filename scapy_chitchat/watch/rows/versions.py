@@ -72,12 +72,13 @@ def _version_rows(step: Step, clock: Clock, names: NodeNames) -> Iterator[TableR
     action = "set it before" if isinstance(step, OldStep) else "changed it at"
     changed = Cell(f"{action} {clock.text(step.owner_time)}", -inf)
     owner = names.of(step.subject.node_id)
-    yield row((step.version,), version, owner, Cell("", -inf), changed, printable(step.value), style="bold")
+    change = step.version, step.value, step.status  # a contradicted version can have several values
+    yield row(change, version, owner, Cell("", -inf), changed, printable(step.value), style="bold")
 
     version = version._replace(style=colors.DIM)
     longest = max([1, *(rung.time - step.owner_time for rung in step.rungs if rung.time is not None)])
     for rung in step.rungs:
-        key = (step.version, *rung.observer)
+        key = (*change, *rung.observer)
         name, full_name = names.of(rung.observer.node_id), printable(rung.observer.node_id)
         if rung.time is None:
             cells, style = (Cell("not seen", inf), Cell(WHY_BEHIND[rung.why], inf)), colors.AMBER
