@@ -87,6 +87,9 @@ class CommandWriter:
                 values = self._by_address(option, name, cluster)
             words += [word for value in values for word in (option, value)]
         if suggestion.command.startswith("read"):  # it shows messages, which don't depend on the given options
+            if cluster_option:  # it goes by the ID in each handshake, so it needs all the IDs of a renamed cluster
+                aliases = [alias.cluster_id for alias in cluster.aliases if _can_be_typed(alias.cluster_id)]
+                cluster_option += [word for alias in aliases for word in ("--cluster-id", alias)]
             return " ".join([suggestion.command, *map(shell.quote, words + cluster_option)])
         hides_other_clusters = self._given.has_cluster_filter and len(self._cluster_ids) > 1 and not shows_all_clusters
         if hides_other_clusters and _can_be_typed(cluster.cluster_id):
@@ -142,14 +145,15 @@ def time_option(command: str, episode: Episode, origin: int | None, period: Peri
     The time is given in seconds after ``origin``, or as a date if that is None.
     """
     if not command.startswith("state"):
-        return _format_time("--since", episode.since - SECOND, origin)
+        return format_time("--since", episode.since - SECOND, origin)
     _, period_end = period
     if episode.until is None and episode.end <= period_end:
         return ""  # By default, ``state`` shows the end of the capture, where the episode is still going on.
-    return _format_time("--at", int(min(episode.end, period_end)), origin)
+    return format_time("--at", int(min(episode.end, period_end)), origin)
 
 
-def _format_time(option: str, time: int, origin: int | None) -> str:
+def format_time(option: str, time: int, origin: int | None) -> str:
+    """Return an option with a time, rounded down to a second: an offset from ``origin``, or a date if that is None."""
     if origin is not None:
         seconds = (time - origin) // SECOND
         return f" {option} +{seconds}" if 0 < seconds <= _MAX_OFFSET else ""

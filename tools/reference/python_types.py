@@ -13,7 +13,7 @@ from tools.reference.public_names import SHOWN
 
 DOCUMENTED = {name.name for name in SHOWN}
 
-INTERNAL = ("Absence", "Frame", "Isolated", "Link", "Misaddressed", "Past", "Split")
+INTERNAL = ("Absence", "Alias", "Frame", "Isolated", "Link", "Misaddressed", "Past", "Split")
 """Types that the reference names without describing them. An entry that uses one says that it is internal."""
 
 _THIRD_PARTY = {"Metric", "RecordBatch", "UNSET"}
