@@ -77,6 +77,18 @@ def test_keys_from_before_the_link_are_kept_and_followed():
     assert [(step.cluster_id, step.key) for step in engine.cluster.followed()] == [("old", "k")]
 
 
+def test_contradiction_from_before_the_link_is_kept():
+    engine = engine_before_answer()
+    for _ in range(2):  # the old ID has to have more messages, or its tracker would be the one to go
+        engine.syn(A, C, {A: Entry(heartbeat=5), C: Entry(heartbeat=7)}, "old")
+    for key in ("k", "other"):
+        engine.ack(B, A, Section(B, [kv(key, version=1)]))
+    engine.syn_ack(A, B, ANSWER | {B: Entry(heartbeat=2, max_version=1)})
+    (state,) = engine.cluster.at()
+    assert state.cluster_id == "old"
+    assert [node.contradicted for node in state.nodes if node.node_id == B.node_id] == [{"k": 1, "other": 1}]
+
+
 def test_forget_copes_with_waiting_messages_under_the_alias():
     engine = engine_before_answer()
     engine.syn_ack(A, B, ANSWER)
