@@ -11,6 +11,7 @@
 static void forget_conversations(void)
 {
     forget_names();
+    forget_aliases();
     forget_sightings();
 }
 
@@ -49,9 +50,20 @@ static void learn_from_digest(
     }
     const text_t *cluster = cluster_of(sighting);
     if (cluster && message->error == NO_FINDING)
-        sighting->restarts = note_restarts(digest, cluster, sighting->order, sighting->from->owner);
+        sighting->restarts = note_restarts(digest, cluster_name(cluster), sighting->order, sighting->from->owner);
     if (own)
-        sighting->namesake = note_sender(own->generation, sighting->frame);
+        sighting->namesake = note_sender(own->generation, sighting->frame, sighting->order);
+}
+
+/* Passes on the messages that can show two cluster IDs to name one cluster. `own` is the sender's entry, or NULL. */
+static void note_cluster_ids(
+    const message_t *message, const sighting_t *sighting, const digest_t *digest, const entry_t *own)
+{
+    const entry_t *sender = message->error == NO_FINDING ? own : NULL;
+    if (is_syn(sighting))
+        keep_syn(message, sighting->from, digest, sender);
+    else if (sender && sighting->request)
+        link_if_proven(message, sighting->from, sighting->to, digest, sender, sighting->request->heartbeat);
 }
 
 /* Updates the names first, because the pairing rules use them. */
@@ -72,6 +84,7 @@ static void learn_from_message(const message_t *message, sighting_t *sighting)
     note_message(sighting, captured_bytes(message));
     if (sighting->request && is_syn(sighting->request))
         backdate_to_request(sighting->from, sighting->frame, sighting->request->frame);
+    note_cluster_ids(message, sighting, &digest, own);
 }
 
 /* Returns the frame's sighting. In the first pass, this creates it and learns from the message. */

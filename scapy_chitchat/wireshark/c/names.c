@@ -86,15 +86,26 @@ static void note_hearsay(generation_t *generation, speaker_t *speaker, const mes
         clear_owner(speaker, message->pinfo->num);
 }
 
-/* Rule 3: `speaker` has answered a Syn from `rejected` with BadCluster. Its owner wouldn't reject its own cluster. */
+/* Notes that a generation's address has rejected a Syn. Returns whether it has sent a digest since the first time. */
+static bool note_refusal(generation_t *generation)
+{
+    if (!generation->has_refused)
+        generation->refused_after = generation->sent_order;
+    generation->has_refused = true;
+    return generation->sent_order > generation->refused_after;
+}
+
+/* Rule 3: `speaker` has answered a Syn from `rejected` with BadCluster. Its owner wouldn't reject its own cluster ID.
+ * If it is missing `extra_cluster_ids`, it does reject the other ID. We believe that once it has kept on gossiping. */
 static void note_rejection(speaker_t *speaker, const speaker_t *rejected, uint32_t frame)
 {
     const text_t *cluster = value_at(speaker->clusters, frame);
     if (!cluster && speaker->owner)
         cluster = speaker->owner->cluster;
     const text_t *rejected_cluster = value_at(rejected->clusters, frame);
-    const bool rejects_own_cluster = cluster && rejected_cluster && is_same_text(*cluster, *rejected_cluster);
-    if (!cluster || rejects_own_cluster) {
+    const bool is_still_running = speaker->owner && note_refusal(speaker->owner);
+    const bool is_same_cluster = cluster_name(cluster) == cluster_name(rejected_cluster);
+    if (!cluster || cluster == rejected_cluster || (is_same_cluster && !is_still_running)) {
         clear_owner(speaker, frame);
         record_value(&speaker->clusters, NULL, frame);
     }

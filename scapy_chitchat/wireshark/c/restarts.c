@@ -21,7 +21,7 @@ static identity_t node_key(text_t node_id, const text_t *cluster)
 }
 
 /* Returns a generation's node in its cluster, creating it if necessary. Returns NULL once MAX_KEPT is reached. */
-static node_t *intern_node(const generation_t *generation, uint32_t order)
+static node_t *intern_node(generation_t *generation, uint32_t order)
 {
     const identity_t key = node_key(generation->identity.node_id, generation->cluster);
     node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
@@ -29,7 +29,7 @@ static node_t *intern_node(const generation_t *generation, uint32_t order)
         return node;
     bytes_kept += sizeof *node;
     node = wmem_new(wmem_file_scope(), node_t);
-    *node = (node_t){ .key = key, .latest_generation_id = generation->identity.generation_id, .latest_since = order };
+    *node = (node_t){ .key = key, .latest = generation, .latest_since = order };
     wmem_map_insert(nodes, &node->key, node);
     return node;
 }
@@ -38,7 +38,7 @@ static node_t *intern_node(const generation_t *generation, uint32_t order)
  * still remember. But if that generation is the sender, the node has restarted with its clock set back. */
 static bool supersedes_latest(const generation_t *generation, const generation_t *sender)
 {
-    const uint64_t latest_id = generation->node->latest_generation_id;
+    const uint64_t latest_id = generation->node->latest->identity.generation_id;
     if (generation == sender)
         return generation->identity.generation_id != latest_id;
     return generation->identity.generation_id > latest_id;
@@ -52,6 +52,54 @@ static void add_restart(wmem_array_t **restarts, const identity_t *identity)
         wmem_array_append(*restarts, identity, 1);
 }
 
+/* Files a generation under its node. Returns it if this reveals a restart, or else NULL. */
+static generation_t *add_to_node(generation_t *generation, uint32_t order, const generation_t *sender)
+{
+    node_t *node = intern_node(generation, order);
+    generation->node = node;
+    if (!node || !supersedes_latest(generation, sender))
+        return NULL;
+    /* Generations that first appear in the same digest aren't a restart that we witnessed. */
+    const bool has_restarted = node->latest_since < order;
+    node->latest = generation;
+    node->latest_since = order;
+    return has_restarted ? generation : NULL;
+}
+
+/* Like add_to_node(), for a generation whose cluster ID was replaced (aliases.c). Either it or the node's latest
+ * generation may be the restart, so we compare the two in the order in which they first appeared. */
+static generation_t *move_to_node(generation_t *generation)
+{
+    node_t *node = intern_node(generation, generation->first_order);
+    if (!node || node->latest->first_order == generation->first_order) {
+        add_to_node(generation, generation->first_order, NULL);
+        return NULL;
+    }
+    generation->node = node;
+    const bool appeared_later = generation->first_order > node->latest->first_order;
+    generation_t *earlier = appeared_later ? node->latest : generation;
+    generation_t *later = appeared_later ? generation : node->latest;
+    const bool has_restarted = is_younger(later, earlier) || (later->was_announced && is_younger(earlier, later));
+    node->latest = has_restarted ? later : earlier;
+    node->latest_since = node->latest->first_order;
+    return has_restarted && !later->is_marked ? later : NULL;
+}
+
+/* Files a generation under a cluster that it isn't in yet. Returns the generation that is a restart, or NULL. */
+static generation_t *add_to_cluster(
+    const text_t *cluster, generation_t *generation, uint32_t order, const generation_t *sender)
+{
+    const text_t *previous = generation->cluster;
+    generation->cluster = cluster;
+    if (!previous) {
+        generation->first_order = order;
+        generation->was_announced = generation == sender;
+    }
+    if (cluster_name(previous) != previous)
+        return move_to_node(generation);
+    return add_to_node(generation, order, sender);
+}
+
 /* Assigns a digest's generations to their nodes. Returns the identities of those that reveal a restart, or NULL.
  * `order` is that of the digest's sighting. */
 static wmem_array_t *note_restarts(
@@ -62,32 +110,28 @@ static wmem_array_t *note_restarts(
         generation_t *generation = digest->entries[index].generation;
         if (generation->cluster == cluster || generation == &untracked_generation)
             continue;
-        generation->cluster = cluster;
-        node_t *node = intern_node(generation, order);
-        generation->node = node;
-        if (!node || !supersedes_latest(generation, sender))
-            continue;
-        /* Generations that first appear in the same digest aren't a restart that we witnessed. */
-        if (node->latest_since < order)
-            add_restart(&restarts, &generation->identity);
-        node->latest_generation_id = generation->identity.generation_id;
-        node->latest_since = order;
+        generation_t *restarted = add_to_cluster(cluster, generation, order, sender);
+        if (restarted) {
+            restarted->is_marked = true;
+            add_restart(&restarts, &restarted->identity);
+        }
     }
     return restarts;
 }
 
 /* Notes that a generation has sent a digest. If another generation with the same node ID has sent from another address
  * since this one last did, both must be running. Returns that other generation, or NULL. */
-static const generation_t *note_sender(generation_t *generation, uint32_t frame)
+static const generation_t *note_sender(generation_t *generation, uint32_t frame, uint32_t order)
 {
-    const bool has_sent_before = generation->last_sent != 0;
+    const uint32_t sent_before = generation->sent_order;
     generation->last_sent = frame;
+    generation->sent_order = order;
     node_t *node = generation->node;
     if (!node)
         return NULL;
     const generation_t *other = node->last_sender;
     node->last_sender = generation;
-    if (has_sent_before && other && other->speaker != generation->speaker)
+    if (sent_before && other && other->speaker != generation->speaker && other->sent_order > sent_before)
         return other;
     return NULL;
 }

@@ -32,6 +32,12 @@ typedef struct {
     speaker_t *speaker; /* the address that it advertises; NULL only for `untracked_generation` */
     uint64_t own_heartbeat; /* its highest heartbeat in a digest from that address */
     uint32_t last_sent; /* the last frame in which it sent a digest, or 0 */
+    uint32_t sent_order; /* the `order` of that sighting (flows.c), or 0 */
+    bool has_refused; /* its address has rejected a Syn */
+    uint32_t refused_after; /* its `sent_order` when that first happened */
+    uint32_t first_order; /* the `order` of the first digest that listed it in any cluster */
+    bool was_announced; /* it sent that digest itself */
+    bool is_marked; /* we have reported it as a restart */
     uint32_t succeeded_in; /* the first frame that lists a successor at another address, or 0 */
     const text_t *cluster; /* the cluster in which it was last listed, or NULL */
     struct node *node; /* its node in that cluster, or NULL */
@@ -40,7 +46,7 @@ typedef struct {
 /* A node ID within a cluster, across all of its generations. */
 typedef struct node {
     identity_t key; /* see node_key() in restarts.c */
-    uint64_t latest_generation_id;
+    generation_t *latest;
     uint32_t latest_since; /* the `order` of the sighting (flows.c) in which that generation first appeared */
     const generation_t *last_sender;
 } node_t;
@@ -80,6 +86,7 @@ struct speaker {
     generation_t *owner; /* NULL if we don't know who is there now */
     history_t *owner_history; /* of generation_t */
     history_t *clusters; /* of text_t: the cluster IDs in its Syns */
+    wmem_tree_t *last_syns; /* VLAN → last_syn_t (aliases.c); may be NULL */
     bool has_peer; /* it has sent to or received from another speaker */
     bool ignores_hearsay; /* rule 2 no longer applies, so only its own digests can give it an owner */
 

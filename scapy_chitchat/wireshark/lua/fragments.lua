@@ -1,13 +1,14 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
 -- Spots the first IP fragment of an answer, which is evidence for pairing.lua even if the other fragments never arrive. IP
--- doesn't pass such a fragment on to UDP, so it takes a postdissector to see it. This also tells pairing.lua when a frame ends.
+-- doesn't pass such a fragment on to UDP, so it takes a postdissector to see it. This also tells pairing.lua and aliases.lua
+-- when a frame ends.
 --
 -- Wireshark adds a hidden _ws.lua.fake item to every frame for which it calls Lua. To leave captures of other protocols
 -- untouched, we only register the postdissector once we have seen a message.
 
 local Addresses, Constants, Layers = require("addresses"), require("constants"), require("layers")
-local Pairing, Protocol, Values = require("pairing"), require("protocol"), require("values")
+local Aliases, Pairing, Protocol, Values = require("aliases"), require("pairing"), require("protocol"), require("values")
 local HEADER_SIZE, MAGIC = Constants.HEADER_SIZE, Layers.MAGIC
 local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
@@ -41,6 +42,7 @@ end
 function FRAGMENTS.dissector(tvb, pinfo)
   if message_frame then
     Pairing.end_frame(message_frame)
+    Aliases.end_frame(tvb)
     message_frame = nil
   elseif Protocol.PREFS.analyze_conversations and not pinfo.visited then
     Pairing.end_frame(pinfo.number)
