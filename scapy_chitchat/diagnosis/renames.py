@@ -2,7 +2,7 @@
 """Report the other IDs that a cluster answers to, as it does while it is being renamed.
 
 The engine discards what it had concluded under such an ID. That is usually a fraction of a second of traffic, and only
-gets a note. But if it was long enough to hold an outage, we can't give the all-clear, so it gets a warning.
+gets a note. But if it was long enough to hide an outage, we can't give the all-clear, so it gets a warning.
 """
 
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def other_ids(
             since=alias.since,
             until=alias.until,
             text=text,
-            evidence=[f"frame {alias.frame}: {short(alias.node_id)} uses one ID and answers a Syn with the other"],
+            evidence=[f"frame {alias.frame}: {short(alias.node_id)} sends Syns with one ID, and accepts the other"],
             next=f"scapy-chitchat {command} {capture}",
             check=check,
             decimals=facts.events.decimals,

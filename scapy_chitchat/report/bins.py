@@ -38,6 +38,15 @@ class Bins[Bin]:
             self._bins[number] = self._new()
         return self._bins[number]
 
+    def add_all(self, other: Bins[Bin]) -> None:
+        """Merge the bins of another series with the same start into this one."""
+        while self.width < other.width:
+            self._double_width()
+        for number, added in other._bins.items():
+            since = number * other.width
+            own = self.at(self.start + since)
+            self._bins[since // self.width] = self._merged(own, added)
+
     def end_at(self, time: int) -> None:
         """Keep exactly the bins that are complete by this time, even empty ones. Nothing may be added afterwards."""
         self.at(time)

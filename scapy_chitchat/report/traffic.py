@@ -98,6 +98,20 @@ class Traffic:
             totals.size += _length(op.key) + _length(op.value)
             totals.key_values += 1
 
+    def add_all(self, other: Traffic) -> None:
+        """Add the counts for another ID of the same cluster."""
+        self.types.add_all(other.types)
+        self.digests.add_all(other.digests)
+        self.bytes += other.bytes
+        for prefix, totals in other.prefixes.items():
+            self.prefixes[prefix].size += totals.size
+            self.prefixes[prefix].key_values += totals.key_values
+        for code, added in other.findings.items():
+            count = self.findings.setdefault(code, FindingCount(added.first_frame))
+            count.first_frame = min(count.first_frame, added.first_frame)
+            count.messages += added.messages
+            count.receivers += added.receivers
+
     def largest_digest(self) -> DigestSize:
         """Return the size of the largest Syn; 0 if there was none."""
         return max(filter(None, self.digests.all()), key=attrgetter("size"), default=DigestSize())

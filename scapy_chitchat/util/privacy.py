@@ -59,7 +59,7 @@ class Privacy:
 
     def make_folder(self, path: _Path) -> None:
         """Create a folder that protects whatever is put into it. Any missing parents are ordinary folders."""
-        path = os.path.abspath(path)  # it may end in "/."
+        path = os.path.realpath(path)  # it may end in "/."
         self.as_owner(lambda: os.makedirs(os.path.dirname(path), exist_ok=True))
         os.mkdir(path, _FOLDER_PERMISSIONS[self.permissions(path)])
         self._give_to_owner(path)

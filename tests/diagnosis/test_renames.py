@@ -41,6 +41,12 @@ def test_report_has_one_healthy_cluster():
     page = output_of("report", "--cluster-id", "logs-new", "-o", "-", CAPTURE)
     assert "No problem found" in page
     assert "also answers to the ID logs-new" in page
+    assert f"{sum(message.wire_length for message in read_messages(CAPTURE)):,} bytes" in page
+
+
+def test_timeline_with_both_ids_has_every_event():
+    both = ("--cluster-id", "logs-old", "--cluster-id", "logs-new")
+    assert json_output_of("timeline", "--json", *both, CAPTURE) == json_output_of("timeline", "--json", CAPTURE)
 
 
 def test_until_can_end_between_the_first_syn_with_the_new_id_and_its_answer():

@@ -126,6 +126,13 @@ def test_compressed_file_is_only_skipped_if_it_is_a_copy_of_its_twin(tmp_path, m
     assert expanded_names(tmp_path) == ["ring.pcap0", "ring.pcap1", "ring.pcap1.gz"]
 
 
+def test_compressed_file_is_not_skipped_if_its_twin_was_only_partly_unpacked(tmp_path):
+    whole = pcap_bytes([bytes(50_000)] * 20)
+    (tmp_path / "a.pcap").write_bytes(whole[:600_000])
+    (tmp_path / "a.pcap.gz").write_bytes(gzip.compress(whole))
+    assert "a.pcap.gz" in expanded_names(tmp_path)
+
+
 def test_files_of_a_running_rotation_and_other_clutter_are_skipped(folder):
     (folder / "a.pcap.gz").write_bytes(gzip.compress(HEALTHY_CAPTURE)[:20])
     (folder / "a.pcap.sha256").write_text("a checksum")

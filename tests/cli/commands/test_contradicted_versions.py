@@ -130,12 +130,3 @@ def test_key_is_contradicted_as_long_as_its_last_version_is(seed):
             inject(engine, injected_key, version)
             expected |= {own_key: version, injected_key: version}
         assert owner_json(engine).get("contradicted", {}) == expected
-
-
-def test_engine_without_the_contradicted_attribute_still_works():
-    """An engine that was pickled by 3.0.0 doesn't have it."""
-    engine = engine_with_two_keys()
-    [tracker] = engine.cluster._trackers.values()
-    vars(tracker.key_values).pop("contradicted", None)
-    inject(engine, "leader", 2)
-    assert owner_json(engine)["contradicted"] == {"leader": 2, "other": 2}

@@ -184,6 +184,13 @@ def test_export_leaves_another_user_s_folder_open_and_makes_the_tables_private(w
     assert {mode_of(path) for path in Path("out").rglob("*") if path.is_file()} == {"600"}
 
 
+def test_new_private_folder_may_be_behind_a_link(tmp_path):
+    (tmp_path / "real" / "inner").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("real/inner")
+    Privacy(is_private=True).make_folder(tmp_path / "link" / ".." / "new")
+    assert (tmp_path / "real" / "new").is_dir()
+
+
 def test_new_private_folder_may_end_in_a_dot(tmp_path):
     Privacy(is_private=True).make_folder(os.path.join(tmp_path, "new", "."))
     assert (tmp_path / "new").is_dir()
