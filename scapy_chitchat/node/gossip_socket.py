@@ -98,7 +98,7 @@ class GossipSocket(SuperSocket):
         Raises OSError if it can't be sent, for example to another host from a socket that is bound to loopback.
         """
         try:
-            return self._send(x)
+            return self._send_payload(x)
         except Exception as error:
             x.sent_time = None
             if not self._is_in_sr:
@@ -108,7 +108,7 @@ class GossipSocket(SuperSocket):
             self._unsent.add(error)
             return 0
 
-    def _send(self, x: Packet) -> int:
+    def _send_payload(self, x: Packet) -> int:
         ip, udp = ip_packet_in(x), x[UDP]
         data = udp.payload.do_build()  # unlike bytes(), this refuses to lose the rest of a partly read message
         padding = udp.payload.build_padding()

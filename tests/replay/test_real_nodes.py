@@ -84,6 +84,8 @@ def test_node_stores_renamed_members_under_their_new_names(node, short_capture):
 )
 def test_unedited_capture_is_verified_without_warnings(node, name):
     result = replay_to(node, PCAPS / name, to_loopback=True)
+    if name == "v0-bad-cluster.pcap":  # it has two clusters
+        assert "merges several clusters (other-cluster, prod)" in result.warnings.pop()
     assert (result.verified, result.failures, result.warnings) == (True, [], [])
 
 

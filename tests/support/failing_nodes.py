@@ -35,6 +35,7 @@ from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, Strategy
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.testing import given_run
 from scapy_chitchat.testing.node import NodeUnderTest
+from scapy_chitchat.testing.reused_versions import VersionHistory
 from tests.support.fuzzing import sample_finding
 from tests.support.model_applications import KEYS, NODE, Application, Bug, ModelTarget, Node, virtual_time
 
@@ -306,6 +307,7 @@ class Judge:
         """Return the text of the AssertionError, "" for a pass, or None if the fuzzer can't tell."""
         node = NodeUnderTest.__new__(NodeUnderTest)
         node._target = self._new_target()
+        node._versions = VersionHistory()
         node._findings = self.folder / f"test-{len(list(self.folder.iterdir()))}"
         message = None
         with node, suppress(TargetDownError):

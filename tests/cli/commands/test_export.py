@@ -25,4 +25,4 @@ def test_export_with_a_scheduler_rejects_standard_input(tmp_path):
     """The scheduler's workers may run on other machines, which can't read our standard input."""
     options = ExportOptions(output=str(tmp_path), scheduler="local")
     with pytest.raises(CommandFailed, match="standard input"):
-        export_distributed._work(["-"], options)
+        export_distributed._work(["-"], options, permissions=0o666)

@@ -40,7 +40,7 @@ def test_addresses_are_not_moved_to_loopback_by_default():
 
 
 def test_max_gap_is_passed_to_the_pace():
-    assert replay.TimingOptions(max_gap=1.0).pace.max_gap == 1.0
+    assert replay.TimingOptions(max_gap=1.0).pace(each=False).max_gap == 1.0
 
 
 @pytest.mark.parametrize("options", [{"rate": 1.0}, {"asap": True}], ids=["rate", "asap"])
