@@ -35,7 +35,7 @@ BLOCK = re.compile(
 INSTALLATION = re.compile(r"python3 -m venv \.venv && \.venv/bin/pip install [^&]*&& ")
 """We leave out this part of a command, because tests have no package index. .ci/run checks it instead."""
 TEST_COMMAND = "-m pytest -n auto"
-NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay\b|\bfuzz\b|findings/")
+NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay(_captures)?\b|\bfuzz\b|findings/")
 UNTIL_CTRL_C = "# until Ctrl-C"
 OTHER_GOOD_EXIT_CODES = {
     "diagnose": 3,
