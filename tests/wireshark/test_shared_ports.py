@@ -12,7 +12,7 @@ from scapy.layers.dns import DNS
 
 from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.dissector import CHITCHAT
-from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME
+from scapy_chitchat.wireshark.install import FILE_NAME
 from tests.support.capture_files import write_datagrams
 from tests.support.dissecting import PROD_SYN, field_values
 from tests.support.sharkd import Sharkd
@@ -59,7 +59,7 @@ def with_neighbor(tshark, name, *, loaded_first=True):
     elif tshark.in_c:
         source = home / "neighbor.c"
         source.write_text(C_NEIGHBOR.replace("NAME", name))
-        target = next(home.rglob(PLUGIN_NAME)).with_name("neighbor.so")
+        target = home / PERSONAL_PLUGINS / plugin.built_for(tshark.command_prefix()) / "epan" / "neighbor.so"
         plugin.build(Path(tshark.inside(source)), Path(tshark.inside(target)), command_prefix=tshark.command_prefix())
     else:
         script.write_text(neighbor + ours, "utf-8")

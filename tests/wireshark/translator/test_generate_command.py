@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``wireshark generate --layer``, which writes a dissector for any Scapy layer and tries it in tshark."""
 
+import os
 import re
+import shlex
 import subprocess
 from dataclasses import replace
 
@@ -17,7 +19,7 @@ from tests.support.commands import COMMAND, run
 from tests.support.dissecting import field_values
 from tests.support.programs import needs_programs
 from tests.support.systems import needs_unix
-from tests.support.tsharks import every_tshark
+from tests.support.tsharks import NOBODY_UID, Tshark, can_run_tshark_as_nobody, every_tshark
 
 VXLAN = "scapy.layers.vxlan:VXLAN"
 
@@ -72,6 +74,20 @@ def test_station_example_in_the_manual_gives_a_working_dissector(tshark, tmp_pat
 # --- trying the dissector in tshark ---
 
 
+@pytest.fixture
+def unprivileged_tshark(tmp_path, monkeypatch):
+    """Put a tshark on PATH that doesn't run as root, since Wireshark 4.6 and later ignore root's scripts."""
+    if not can_run_tshark_as_nobody():
+        return
+    wrapper = tmp_path / "bin" / "tshark"
+    wrapper.parent.mkdir()
+    as_nobody = shlex.join(["chroot", f"--userspec={NOBODY_UID}:{NOBODY_UID}", "/", Tshark().program()])
+    # try_in_tshark has made a temporary home, which also holds its script.
+    wrapper.write_text(f'#!/bin/sh\nchown -R {NOBODY_UID} "${{WIRESHARK_CONFIG_DIR:?}}" && exec {as_nobody} "$@"\n')
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", str(wrapper.parent), prepend=os.pathsep)
+
+
 class Beacon(Packet):
     """Wireshark already has a protocol whose filter name is "beacon"."""
 
@@ -79,6 +95,7 @@ class Beacon(Packet):
 
 
 @needs_programs("tshark")
+@pytest.mark.usefixtures("unprivileged_tshark")
 def test_try_in_tshark_confirms_a_working_dissector():
     assert try_in_tshark(dissector_of(Beacon, "weather")) == "tshark loaded it successfully"
 
@@ -92,6 +109,7 @@ def test_try_in_tshark_suggests_name_option_if_wireshark_already_uses_the_name()
 
 @pytest.mark.long
 @needs_programs("tshark")
+@pytest.mark.usefixtures("unprivileged_tshark")
 def test_try_in_tshark_raises_on_a_lua_error():
     working = dissector_of(Beacon, "weather")
     with pytest.raises(NoDissectorError, match="cannot load"):
@@ -100,6 +118,7 @@ def test_try_in_tshark_raises_on_a_lua_error():
 
 @pytest.mark.long
 @needs_programs("tshark")
+@pytest.mark.usefixtures("unprivileged_tshark")
 def test_try_in_tshark_raises_if_the_dissector_stops_tshark_from_starting():
     working = dissector_of(Beacon, "weather")
     with pytest.raises(NoDissectorError, match=r"tshark does not start.*less than two"):
@@ -144,6 +163,7 @@ def test_layer_with_a_one_letter_name_needs_the_name_option():
 
 @pytest.mark.long
 @needs_programs("tshark")
+@pytest.mark.usefixtures("unprivileged_tshark")
 def test_layer_named_after_a_lua_keyword_loads():
     class End(Beacon):
         pass
