@@ -23,6 +23,7 @@ python=$folder/opt/python
 set_up() {
     "$project/tests/wireshark/get_tshark.sh" sid "$folder" wine wine64 bsdutils >/dev/null
     if [ ! -e "$python/python.exe" ]; then
+        rm -rf "$python" # micromamba refuses the folder that a failed attempt leaves behind
         micromamba create -q -y -p "$python" --platform win-64 -c conda-forge python=3.15 >/dev/null 2>&1 ||
             { echo "micromamba couldn't install conda-forge's Python 3.15 for Windows." >&2 && exit 1; }
         rm "$python/DLLs/_wmi.pyd" # with it, platform.platform() hangs under Wine
