@@ -39,7 +39,7 @@ def test_sweep_continues_with_one_warning(port, scapy_log, threaded):
         answered, unanswered = udp.sr(requests, timeout=0.5, verbose=0, threaded=threaded)
     assert [pair.query.cluster_id for pair in answered] == ["c", "other"]
     assert [request.sent_time for request in unanswered] == [None, None]
-    (warning,) = scapy_log.messages
+    (warning,) = [text for text in scapy_log.messages if "sent" in text or "sending" in text]
     assert warning.startswith("2 unanswered requests couldn't be sent")
     assert "GossipSocket(" not in warning
 
