@@ -59,5 +59,6 @@ The modules
 - Frames: captured.py unsets the IP and UDP lengths and checksums when a message is edited. frames.py checks any
   lengths that are still set.
 - Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
+  shortcuts.py creates and copies items.
 - Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
 """

@@ -10,12 +10,10 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wire.edits import check_blocks_guards, renew_blocks_guards
 from scapy_chitchat.wire.nesting import NO_PAYLOAD
+from scapy_chitchat.wire.shortcuts import PLAIN_TYPES
 
 _SEVERAL_VALUES = (list, tuple, range, Gen, GeneratorType)
 """The types that Scapy takes as several values for a field. A subnet is a Gen."""
-
-_PLAIN_TYPES = frozenset({int, str})
-"""Most items only have values of these types. Testing for that first makes a long list much faster to build."""
 
 
 def is_template(pkt: Packet) -> bool:
@@ -55,7 +53,9 @@ def _fields_with_several_values(body: Packet) -> list[tuple[Packet, str]]:
 
 
 def _names_with_several_values(pkt: Packet) -> list[str]:
-    if _PLAIN_TYPES.issuperset(map(type, pkt.fields.values())):
+    if PLAIN_TYPES.issuperset(
+        map(type, pkt.fields.values())
+    ):  # testing this first makes a long list much faster to build
         return []
     names = [name for name, value in pkt.fields.items() if isinstance(value, _SEVERAL_VALUES)]
     return [name for name in names if not pkt.fieldtype[name].islist]

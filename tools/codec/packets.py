@@ -29,7 +29,7 @@ from typing import Any
 from scapy_chitchat.wire import protocol as enums
 from scapy_chitchat.wire.fields import utf8_text
 from scapy_chitchat.wire.items import IPS_AND_PORTS, PARSE_ERRORS, SOCKET_SIZES, StuckError, socket_bytes, unpackers
-from scapy_chitchat.wire.packet import blank
+from scapy_chitchat.wire.shortcuts import blank
 
 CHECKSUM = {checksum:#010x}
 """The checksum of the layers from which this module was generated."""
