@@ -85,7 +85,11 @@ class GossipSocket(SuperSocket):
         host, port, *_ = arrival.sender
         own_host, own_port, *_ = self.ins.getsockname()
         ip = IPv6 if ":" in host else IP
-        pkt: Packet = ip(src=host, dst=own_host) / UDP(sport=port, dport=own_port) / Raw(arrival.data[:x])
+        stack = ip(src=host, dst=own_host)
+        stack.add_payload(UDP(sport=port, dport=own_port))  # each / would copy all the layers
+        stack.add_payload(Raw(arrival.data[:x]))
+        # A new layer shares its default values with its class, so setting pkt.flags.DF would affect every IP().
+        pkt: Packet = stack.copy()
         pkt.time = arrival.time
         return pkt
 
