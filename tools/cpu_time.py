@@ -14,6 +14,7 @@ import argparse
 import shutil
 import subprocess
 import sys
+from collections.abc import Container
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -57,13 +58,15 @@ def remove_output(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-def cost(version_folder: Path, arguments: list[str]) -> tuple[float, float]:
+def cost(
+    version_folder: Path, arguments: list[str], normal_codes: Container[int] = NORMAL_EXIT_CODES
+) -> tuple[float, float]:
     """Run a command with the package in ``version_folder``, and return its CPU seconds and peak megabytes."""
     program = ["-c", LAYERS_SCRIPT] if arguments[0] in ("dissect", "build") else ["-m", "scapy_chitchat"]
     command = [sys.executable, "-c", MEASURE_SCRIPT, sys.executable, *program, *arguments]
     output = subprocess.check_output(command, cwd=version_folder, env=environment(version_folder))
     exit_code, seconds, kilobytes = output.split()
-    if int(exit_code) not in NORMAL_EXIT_CODES:
+    if int(exit_code) not in normal_codes:
         sys.exit(f"{' '.join(arguments)} failed with exit code {int(exit_code)} in {version_folder}")
     return float(seconds), int(kilobytes) / 1024
 

@@ -45,9 +45,15 @@ class Node:
 
 
 class SyntheticCluster:
-    """A cluster of ``count`` nodes with the addresses NETWORK.CLUSTER.x.y. Use network 127 for loopback addresses."""
+    """A cluster of ``count`` nodes with the addresses NETWORK.CLUSTER.x.y. Use network 127 for loopback addresses.
 
-    def __init__(self, count: int, cluster: int = 0, version: int = 1, network: int = 10) -> None:
+    ``keys_per_write``: how many keys a node changes at a time.
+    """
+
+    def __init__(
+        self, count: int, cluster: int = 0, version: int = 1, network: int = 10, *, keys_per_write: int = 1
+    ) -> None:
+        self._keys_per_write = keys_per_write
         self._rng = random.Random(cluster)
         self._cluster_id = f"prod-{cluster}"
         self._version = version
@@ -87,8 +93,10 @@ class SyntheticCluster:
         node = self.nodes[own]
         node.heartbeats[own] += 1
         if round_number < KEYS or self._rng.random() < 0.2:
-            node.versions[own] += 1
-            node.keys[round_number % KEYS] = node.versions[own]
+            first_key = round_number % KEYS * self._keys_per_write
+            for key in range(first_key, first_key + self._keys_per_write):
+                node.versions[own] += 1
+                node.keys[key] = node.versions[own]
         syn = Syn(self._version, "Syn", self._cluster_id, self._digest(node))
         peers = [other + (other >= own) for other in self._rng.sample(range(len(self.nodes) - 1), FANOUT)]
         for index, peer in enumerate(peers):
