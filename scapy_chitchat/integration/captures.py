@@ -13,7 +13,7 @@ from scapy.packet import Packet, Raw
 from scapy.supersocket import SuperSocket
 from scapy.utils import EDecimal
 
-from scapy_chitchat.capture import CaptureFile, Source
+from scapy_chitchat.capture import CaptureFile, Frame, Source
 
 
 class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-ignore]
@@ -42,11 +42,19 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
 
     def recv(self, x: int | None = None, **kwargs: Any) -> Packet | None:
         """Return the next frame as a packet. Raises EOFError after the last one. All arguments are ignored."""
+        return self._dissect(*self._next_frame())
+
+    def _next_frame(self) -> tuple[Frame, type[Packet]]:
+        """Return the next frame and its first layer. Sessions call this through raw_frames.py, and dissect later."""
         frame = next(self._frames, None)
         if frame is None:
             raise EOFError
+        return frame, conf.l2types.num2layer.get(frame.linktype, Raw)
+
+    @staticmethod
+    def _dissect(frame: Frame, layer: type[Packet]) -> Packet:
         try:
-            packet = conf.l2types.num2layer.get(frame.linktype, Raw)(frame.data)
+            packet = layer(frame.data)
         except Exception:  # as in Scapy's own readers; otherwise sniff() would skip the rest of the file
             packet = Raw(frame.data)
         packet.time = EDecimal(Decimal(frame.time).scaleb(-frame.decimals))
