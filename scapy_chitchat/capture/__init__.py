@@ -13,6 +13,8 @@ if IP fragmented it. A *message* is a datagram that looks like chitchat. Reading
    drops copies.
 3. messages.py selects the datagrams that are messages, and decode_cache.py avoids decoding the same bytes twice.
 
+Most frames of other traffic skip the last two steps, because sieve.py recognizes them at a glance.
+
 For example, a 4,000-byte SynAck crosses an Ethernet as three frames. ``DatagramReader.read`` returns None for the
 first two and a Datagram for the third. That starts with a chitchat header, so it is yielded as a CapturedMessage, which
 is decoded when someone first asks for its contents.

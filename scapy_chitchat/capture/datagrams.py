@@ -9,6 +9,8 @@ which would give the same datagram for the common case too. It has three steps:
 2. Split the packet if Linux has coalesced several datagrams into it, which is called GRO (gro.py).
 3. Drop duplicates if the caller asked for that (duplicates.py), and build the Datagram.
 
+Most frames of other traffic don't get here at all, because sieve.py drops them first.
+
 Checksums aren't verified, because packets captured on the sending machine often don't have them yet.
 """
 
@@ -145,7 +147,9 @@ class DatagramReader:
         self._reassembler = Reassembler(self.counters)
         self._finder = UdpFinder(self.counters, self._reassembler)
         self._duplicates = Duplicates() if drop_duplicates else None
-        self._previous_frame = NO_FRAME
+        self.drops_duplicates = drop_duplicates
+        self.previous_frame = NO_FRAME
+        """The last frame that was read, or that a Sieve dropped. Its time confirms that of the next fragment."""
         # Finding duplicates takes the IP identification, which the fast path doesn't read.
         self._plain_layouts = {} if drop_duplicates else PLAIN_LAYOUTS
         self._keep_frames = keep_frames
@@ -179,7 +183,7 @@ class DatagramReader:
                 has_no_later_magic = payload.rfind(_MAGIC_SECOND_BYTE) == 1 or payload.rfind(MAGIC_BYTES) == 0
                 if has_no_later_magic and payload[0] == _MAGIC_FIRST_BYTE:
                     counters.datagrams += 1
-                    self._previous_frame = frame
+                    self.previous_frame = frame
                     # Using ``*ends`` below instead of these four names makes reading a message 5 % slower.
                     source, source_port, destination, destination_port = _ENDPOINTS[raw_ends]
                     fields = (
@@ -241,7 +245,7 @@ class DatagramReader:
         if frame.length > len(frame.data):
             counters.cut_frames += 1
         try:
-            udp = self._finder.find(frame, self._previous_frame, kept_frames)
+            udp = self._finder.find(frame, self.previous_frame, kept_frames)
             if udp is not None:
                 return self._read_udp(frame, udp)
         except struct.error, IndexError:
@@ -252,7 +256,7 @@ class DatagramReader:
             counters.unreadable += 1
             counters.unreadable_links.add(error.args[0])
         finally:
-            self._previous_frame = frame
+            self.previous_frame = frame
         return None
 
     def _read_udp(self, frame: Frame, udp: UdpPacket) -> Datagram | None:

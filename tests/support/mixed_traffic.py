@@ -56,11 +56,13 @@ def _random_packets(rng: random.Random) -> list[bytes]:
     gossip = udp(*ports, SYN)
     signed = b"signature" + EMPTY_ACK
     lookalikes = (b"", SYN[:1], b"\x53\xb0\x09\x09", _OLD_SYN, signed, signed * 2, EMPTY_ACK * 3)
-    first, rest = gossip[:16], gossip[16:]
+    first, rest = gossip[:24], gossip[24:]
     ident = rng.randrange(3)
-    fragments = [ipv4(UDP, first, 0x2000, ident), ipv4(UDP, rest, 2, ident)]
+    fragments = [ipv4(UDP, first, 0x2000, ident), ipv4(UDP, rest, 3, ident)]
     choices = [
         (8, [ip(TCP, bytes(rng.choice((0, 20, 60))))]),
+        (2, [rng.choice((ip(TCP, bytes(20)), ip(UDP, udp(*ports, bytes(30)))))] * 8),
+        (1, [ip(UDP, gossip[:4]) + bytes(40)]),  # the IP packet ends inside the UDP header
         (8, [ip(UDP, udp(*ports, b"\xee" * rng.choice((1, 40))))]),
         (2, [ip(UDP, gossip)]),
         (3, [ip(UDP, udp(*ports, rng.choice(lookalikes)))]),
@@ -80,6 +82,8 @@ def _random_frames(rng: random.Random, linktype: int, count: int) -> Iterator[tu
         for packet in _random_packets(rng):
             now += rng.choices((0, 1001, 600 * 10**6), (5, 20, 1))[0]  # the longest gap makes fragments expire
             frame = bytearray(framed(packet, linktype))
+            if linktype == files.ETHERNET:
+                frame[12:12] = b"\x81\0\0\7" * rng.choices((0, 1, 2), (20, 3, 1))[0]
             length = len(frame)
             if rng.random() < 0.15:
                 frame[rng.randrange(min(length, 50))] = rng.choice((0, 0, 5, 0x46, 0x65, rng.randrange(256)))
@@ -107,13 +111,13 @@ def write_mixed_captures(rng: random.Random, folder: Path, count: int) -> list[P
     linktype = rng.choice((*[files.ETHERNET] * 4, COOKED, COOKED_2, files.RAW_IP, RAW_IPV6, LOOPBACK, UNSUPPORTED))
     frames = list(_random_frames(rng, linktype, count))
     cut = rng.randrange(len(frames))
-    parts = rng.choice(([frames], [frames[::2], frames[1::2]], [frames[:cut], frames[cut:]]))
+    parts = rng.choice(([frames], [frames[::2], frames[1::2]], [frames, frames[cut:]], [frames[:cut], frames[cut:]]))
     paths = [folder / f"mixed.pcap{number}" for number in range(len(parts))]
     for path, part in zip(paths, parts, strict=True):
         data = _file_bytes(rng, linktype, part)
         if rng.random() < 0.3:
             at = rng.randrange(len(data) // 2, len(data))
-            data = data[:at] + rng.choice((b"", bytes(100), b"\xff" * 40 + data[at:]))
+            data = data[:at] + rng.choice((b"", bytes(100), b"\xff" * 40 + data[at:], b"\xff" * 4 + data[at + 4 :]))
         path.write_bytes(data)
     return paths
 

@@ -13,6 +13,7 @@ import struct
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import starmap
+from math import inf
 from typing import NamedTuple
 
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
@@ -30,6 +31,7 @@ from scapy_chitchat.capture.files.pcapng_options import (
     padded,
     read_options,
 )
+from scapy_chitchat.capture.files.runs import Record
 from scapy_chitchat.capture.files.sources import CaptureError, Feed
 
 LARGEST_BLOCK = 1 << 27
@@ -68,6 +70,8 @@ _MIN_BLOCK_SIZES = {INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL
 _VERSIONS = {(1, 0), (1, 2)}
 """Some programs write 1.2, but the format is the same as 1.0."""
 _BYTE_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
+_READ_PACKET_HEADERS = {order: struct.Struct(order + "7I").unpack_from for order in "<>"}
+"""For each byte order, a function that reads a packet block up to its data."""
 
 # Custom blocks, and others without a packet
 _CUSTOM_BLOCKS = frozenset({0x0BAD, 0x40000BAD})
@@ -104,6 +108,10 @@ class _Interface(NamedTuple):
     """A number to add to all times, in units of ``decimals``."""
     remarks: Remarks
 
+    def time(self, ticks: int) -> int:
+        """Convert a packet's timestamp to the time of its Frame."""
+        return (ticks * 10**self.decimals >> self.shift if self.shift else ticks) + self.offset
+
 
 def pcapng_frames(feed: Feed) -> Iterator[Frame]:
     """Yield the frames of a pcapng file, whose first bytes ``feed`` has already read.
@@ -137,6 +145,7 @@ class _BlockReader:
         ``buffer``. ``at`` is the offset of the current block in the buffer. A refill moves that block to offset 0.
         """
         feed = self._feed
+        runs = feed.runs
         at, buffered = 0, len(buffer)
         read_block_header = struct.Struct("<II").unpack_from
         read_packet_header = struct.Struct("<IIIII").unpack_from
@@ -195,6 +204,28 @@ class _BlockReader:
                 if not feed.skip(at - buffered):
                     raise feed.error(self._number)
                 buffer, at, buffered = b"", 0, 0
+            if runs.skip:
+                at, skipped = runs.skip(buffer, at, self._skippable_records(buffer, at, runs.until))
+                self._number += skipped
+
+    def _skippable_records(self, buffer: bytes, at: int, until: float) -> Iterator[Record]:
+        """Yield the packet blocks from offset ``at`` on, while they are complete, valid and before ``until``."""
+        read_headers = _READ_PACKET_HEADERS[self._order]
+        buffered = len(buffer)
+        interfaces = self._interfaces
+        has_time_limit = until < inf
+        while (start := at + _PACKET_DATA_AT) <= buffered:
+            kind, block_size, index, time_high, time_low, captured, length = read_headers(buffer, at)
+            end = at + block_size
+            if kind != PACKET or block_size % 4 or not captured + _PACKET_OVERHEAD <= block_size <= LARGEST_FRAME:
+                return
+            if buffer[end - 4 : end] != buffer[at + 4 : at + 8] or end > buffered or index >= len(interfaces):
+                return
+            interface = interfaces[index]
+            if has_time_limit and interface.time(time_high << 32 | time_low) / 10**interface.decimals >= until:
+                return
+            yield at, interface.linktype, start, start + captured, length
+            at = end
 
     def _begin_section(self, start: bytes) -> None:
         """Start a section of the pcapng file. ``start``: the magic number for its byte order, and its version."""
@@ -292,19 +323,15 @@ class _BlockReader:
         if captured > room:
             raise self._damaged()
         try:
-            linktype, _, decimals, shift, offset, remarks = self._interfaces[index]
+            interface = self._interfaces[index]
         except IndexError:
             what = f"has a packet from undeclared interface {index}"
             raise self._feed.error(self._number, what) from None
         self._number += 1
-        if ticks is None:
-            time = 0
-        elif shift:
-            time = (ticks * 10**decimals >> shift) + offset
-        else:
-            time = ticks + offset
+        time = 0 if ticks is None else interface.time(ticks)
+        remarks = interface.remarks
         data = block[at : at + min(captured, LARGEST_FRAME)]
-        values = (self._number, time, decimals, linktype, data, length, index, 0)
+        values = (self._number, time, interface.decimals, interface.linktype, data, length, index, 0)
         has_options = room - captured > _MAX_PADDING
         if has_options:
             options_at = at + padded(captured)
