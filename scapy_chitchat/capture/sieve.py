@@ -3,7 +3,7 @@
 
 The sieve is only a shortcut, so callers don't have to show it every frame. It must leave the counters exactly as
 ``DatagramReader`` and ``MessageFilter`` would, which is why it passes on anything that might be a message, a fragment,
-a tunnel, corrupt, or the reason for a hint.
+a tunnel or corrupt, or that might trigger a hint.
 """
 
 import struct
@@ -47,7 +47,8 @@ _UNPACKED_IPV6_SIZE = IPV6_HEADER_SIZE + UDP_HEADER_SIZE + len(VXLAN_START)
 class Sieve:
     """Drops unrelated frames on behalf of ``reader``.
 
-    ``ports``: the result of ``MessageFilter.relevant_ports``. ``runs``: that of the frames, if they come from files.
+    ``ports``: the result of ``MessageFilter.relevant_ports``.
+    ``runs``: the frames' Runs object, if they come from files.
     """
 
     def __init__(self, reader: DatagramReader, ports: Collection[int] | None, runs: Runs | None = None) -> None:

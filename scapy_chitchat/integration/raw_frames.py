@@ -35,6 +35,8 @@ def raw_receiver(sock: SuperSocket) -> Callable[..., RawFrame | None] | None:
     """Return a replacement for ``type(sock).recv``, or None if the socket has its own way of building packets."""
     if getattr(sock.recv, "__func__", None) is SuperSocket.recv:
         return _from_live_socket
+    if {"recv", "read_packet"} & vars(sock).keys():  # the program has replaced a method of this reader
+        return None
     return _FILE_RECEIVERS.get(type(sock))
 
 

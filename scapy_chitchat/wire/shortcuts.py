@@ -72,7 +72,7 @@ def _prototype(cls: type[WirePacket]) -> WirePacket:
 
 
 def is_plain_item(pkt: WirePacket) -> bool:
-    """Return whether ``pkt`` is one of our own items, isn't part of a stack, and has nothing but values to build."""
+    """Return whether ``pkt`` is one of our own items, isn't in a stack, and can be built from its values alone."""
     if not _is_plain_layer(type(pkt)) or pkt.payload is not NO_PAYLOAD:
         return False
     if pkt.as_read or pkt.post_transforms:

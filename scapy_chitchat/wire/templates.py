@@ -53,9 +53,8 @@ def _fields_with_several_values(body: Packet) -> list[tuple[Packet, str]]:
 
 
 def _names_with_several_values(pkt: Packet) -> list[str]:
-    if PLAIN_TYPES.issuperset(
-        map(type, pkt.fields.values())
-    ):  # testing this first makes a long list much faster to build
+    # Testing for this first makes a long list much faster to build.
+    if PLAIN_TYPES.issuperset(map(type, pkt.fields.values())):
         return []
     names = [name for name, value in pkt.fields.items() if isinstance(value, _SEVERAL_VALUES)]
     return [name for name in names if not pkt.fieldtype[name].islist]

@@ -17,6 +17,7 @@ from scapy_chitchat import Chitchat, ChitchatSession
 from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.integration.captures import CaptureSocket
 from tests.support import capture_files as files
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.mixed_traffic import TCP, UDP, all_counts, framed, ipv4, udp, write_mixed_captures
 from tests.support.packets import SYN
 from tests.support.small_captures import frames_and_error, ip_fragments
@@ -108,3 +109,11 @@ def test_socket_may_deliver_bare_messages(layer):
     sock = LiveSocket(b"")
     sock.recv_raw = lambda size: (layer, message, None)
     assert list(map(bytes, ChitchatSession().recv(sock))) == [message]
+
+
+@pytest.mark.parametrize("method", ["recv", "read_packet"])
+def test_method_that_is_assigned_to_a_reader_is_called(method):
+    reader = PcapReader(str(THREE_NODES_PCAP))
+    with patch.object(reader, method, wraps=getattr(reader, method)) as wrapper, reader:
+        sniff(opened_socket=reader, session=ChitchatSession, count=3)
+    assert wrapper.call_count == 3

@@ -7,7 +7,7 @@ import pytest
 from scapy.packet import fuzz
 from scapy.volatile import RandNum
 
-from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
+from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, UnbuildableError
 from scapy_chitchat.wire import shortcuts
 from tests.support.packets import SYN
 from tests.wire.samples import ACK
@@ -58,7 +58,11 @@ def history(seed):
 
 def visible(item):
     slots = [repr(getattr(item, slot)) for slot in SLOTS]
-    return repr(item.fields), repr(item.default_fields), type(item.underlayer), slots, bytes(item)
+    try:
+        built = bytes(item)
+    except UnbuildableError as error:
+        built = str(error)
+    return repr(item.fields), repr(item.default_fields), type(item.underlayer), slots, built
 
 
 def test_shortcuts_make_no_difference(monkeypatch):
@@ -90,3 +94,8 @@ def test_editing_a_draw_leaves_its_fuzzed_template_alone():
 def test_fuzzing_a_dissected_operation_leaves_its_tag_alone():
     item = Chitchat(ACK).delta[1]
     assert bytes(fuzz(item)) == bytes(item)
+
+
+def test_fuzzed_copy_of_a_draw_is_refused_rather_than_changing_with_each_build():
+    with pytest.raises(UnbuildableError):
+        bytes(next(iter(fuzz(next(iter(Chitchat() / ChitchatSyn()))))))
