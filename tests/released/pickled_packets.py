@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Packets in every state that a user might pickle, and the functions that describe what is in them.
 
-Running this file writes the samples to the folder that you pass, using whichever scapy_chitchat is on the path.
+Running this file writes the samples to the folder that you pass, using whichever scapy_chitchat is on the path. The
+older folders also have a truncated frame with a resized message, which can no longer be built or pickled.
 """
 
 import json
@@ -22,6 +23,7 @@ from scapy_chitchat import (
     KeyValueOp,
     NodeDigest,
     NodeOp,
+    SetMaxVersionOp,
     UnbuildableError,
     findings,
 )
@@ -233,10 +235,6 @@ def partial():
     message.delta.pop()
     yield "gap-removed", message
 
-    frame = _truncated(_syn_bytes(version=0), 30)
-    frame[NodeDigest].node_id = "a longer name"
-    yield "resized-frame", frame
-
 
 def invalid():
     node, first, second = map(_block, _ops())
@@ -279,6 +277,8 @@ def crafted():
 def fuzzed():
     yield "lists", Chitchat() / fuzz(ChitchatSynAck())
     yield "items", Chitchat() / ChitchatAck(delta=[NodeOp(), fuzz(KeyValueOp(key="a"))])
+    yield "every-layer", fuzz(Chitchat() / ChitchatSynAck(digest=[NodeDigest()], delta=[NodeOp(), SetMaxVersionOp()]))
+    yield "blocks", Chitchat() / ChitchatAck(delta_blocks=[fuzz(Block())])
 
 
 def write_samples(folder):

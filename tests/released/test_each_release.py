@@ -18,7 +18,7 @@ from tests.support.released import RELEASED_FOLDER
 
 RELEASES = "1.8.1", "2.0.0"
 FINDINGS = "02-job-runner.rs-104", "allowed-01-Any-sender-can-add-forged-members"
-PICKLES = RELEASED_FOLDER / "2.0.0" / "pickles"
+PICKLES = [RELEASED_FOLDER / release / "pickles" for release in ("2.0.0", "3.0.0")]
 """Those of 1.8.1 need a migration, which test_pickles.py tests."""
 
 
@@ -69,8 +69,19 @@ def test_tables_have_the_same_rows_as_a_new_export(samples, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "row", [*map(json.loads, (PICKLES / "expected.jsonl").read_text("utf-8").splitlines())], ids=lambda row: row["name"]
+    ("folder", "row"),
+    [
+        pytest.param(folder, row, id=f"{folder.parent.name}-{row['name']}")
+        for folder in PICKLES
+        for row in map(json.loads, (folder / "expected.jsonl").read_text("utf-8").splitlines())
+    ],
 )
-def test_pickled_packet_has_the_same_bytes_values_and_findings(row):
-    description = describe(unpickle(row["name"], PICKLES))
+def test_pickled_packet_has_the_same_bytes_values_and_findings(folder, row):
+    description = describe(unpickle(row["name"], folder))
     assert description | {"fields": without_new_fields(description["fields"])} == row["packet"]
+
+
+@pytest.mark.parametrize("name", ["lists", "items", "every-layer", "blocks"])
+def test_pickled_fuzzed_packet_is_still_random(name):
+    packet = unpickle(f"fuzzed-{name}", PICKLES[-1])
+    assert len({bytes(packet) for _ in range(10)}) > 1
