@@ -27,7 +27,7 @@ from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node.requests import ask, empty_syn_ack, send, syn
 from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import decode
-from scapy_chitchat.wire.headers import HEADER_SIZE
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.support.peers import RunningNodes, running_nodes
 from tests.support.releases import RELEASES, RELEASES_WITH_V1

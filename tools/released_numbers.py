@@ -26,7 +26,7 @@ def refusals() -> Iterator[str]:
     if protocol.MAGIC != RELEASED_MAGIC:
         yield (
             f"MAGIC: old captures still have {RELEASED_MAGIC}, so keep it; to accept a second magic number, extend "
-            "wire/headers.py, MagicField in wire/fields.py, records/errors.py and wireshark/model"
+            "wire/encoding/headers.py, MagicField in wire/fields.py, records/errors.py and wireshark/model"
         )
     for enum, released in RELEASED_NUMBERS.items():
         yield from _changed_numbers(enum, released)
@@ -34,7 +34,8 @@ def refusals() -> Iterator[str]:
     for member in protocol.BlockType:
         if member.name not in RELEASED_NUMBERS[protocol.BlockType]:
             yield (
-                f"BlockType.{member.name}: blocks are read by hand, so extend read_blocks in wire/items.py, _PACKINGS "
+                f"BlockType.{member.name}: blocks are read by hand, so extend read_blocks in "
+                "wire/encoding/codec_helpers.py, _PACKINGS "
                 "in wire/layers.py, records/errors.py, records/skimming.py, _zstd_type in wireshark/model/layers.py "
                 "and both dissectors, and then add it to RELEASED_NUMBERS in tools/released_numbers.py"
             )

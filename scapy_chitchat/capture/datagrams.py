@@ -33,7 +33,7 @@ from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
 from scapy_chitchat.capture.udp_finder import Encapsulation, UdpFinder, UdpPacket
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
-from scapy_chitchat.wire.headers import MAGIC_BYTES
+from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
 
 NO_FRAME = Frame(0, 0, 0, 0, b"", 0)
 """A placeholder for the previous frame until one has been read."""

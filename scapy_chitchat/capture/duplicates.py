@@ -25,7 +25,7 @@ from collections import OrderedDict
 from typing import NamedTuple
 from zlib import crc32
 
-from scapy_chitchat.wire.headers import stated_type
+from scapy_chitchat.wire.encoding.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
 
 DUPLICATE_WITHIN = 0.01

@@ -19,8 +19,8 @@ from itertools import islice
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE, checksum, pseudo_header, udp_header
 from scapy_chitchat.records.skimming import has_all_blocks
+from scapy_chitchat.wire.encoding.headers import HEADERS
 from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
-from scapy_chitchat.wire.headers import HEADERS
 
 TURN_OFF = "ethtool -K IFACE rx-gro-list off rx-udp-gro-forwarding off"
 """The command that stops Linux from coalescing datagrams on an interface."""

@@ -12,7 +12,7 @@ from scapy_chitchat.capture.messages import CapturedMessage
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.outlines import digest_columns
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 _WITHOUT_DIGEST = frozenset((MessageType.Ack, MessageType.BadCluster))

@@ -26,7 +26,7 @@ from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
 from scapy_chitchat.capture.packet_frames import MessageFrame
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
-from scapy_chitchat.wire.headers import MAGIC_BYTES
+from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
 
 _OFFSETS = {linktype: (0, 0) for linktype, opener in LINKS.items() if opener is ip} | USUAL_HEADERS
 """The offsets of the EtherType and the IP header, by link type. A bare IP packet has no EtherType."""

@@ -43,7 +43,7 @@ from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, 
 from scapy_chitchat.capture.reassembly import Payload, Piece
 from scapy_chitchat.net.addresses import address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
-from scapy_chitchat.wire.headers import MAGIC_BYTES
+from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
 
 MAX_TUNNELS = 8
 """The deepest nesting of tunnels that we follow. It limits the work that a crafted frame can cause."""

@@ -8,7 +8,7 @@ so it only re-exports the layers. Defining any here would create them twice.
 """
 
 import scapy_chitchat
-from scapy_chitchat.wire.binding import LAYERS, explorable_layers
+from scapy_chitchat.wire.hooks.binding import LAYERS, explorable_layers
 
 __all__ = list(scapy_chitchat.__all__)
 

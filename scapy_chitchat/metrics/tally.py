@@ -17,7 +17,7 @@ from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.metrics.definitions import BUCKETS, TROUBLES
 from scapy_chitchat.util.text import printable
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 UNREADABLE = "unreadable"

@@ -19,7 +19,7 @@ from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, dropped_on_arrival, udp_socket
 from scapy_chitchat.node.socket_requests import PairingSession, SocketRequests, UnsentRequests
 from scapy_chitchat.util.text import counted
-from scapy_chitchat.wire.headers import looks_like_message
+from scapy_chitchat.wire.encoding.headers import looks_like_message
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import UDP_PORTS
 

@@ -15,7 +15,7 @@ from scapy_chitchat.node.probe_answers import CollectedAnswers
 from scapy_chitchat.node.requests import USUAL_VERSIONS, VERSIONS, ask, syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 
 
 class NodeGoneError(Exception):

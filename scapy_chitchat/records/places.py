@@ -9,7 +9,7 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.columns import DIGESTS
 from scapy_chitchat.records.generated import READERS, VALUES, read_message
 from scapy_chitchat.records.parts import Decoded
-from scapy_chitchat.wire.headers import HEADER_SIZE
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 

@@ -8,11 +8,11 @@ from typing import Any, NamedTuple
 from scapy_chitchat.records.codec import DecodeError, out_of_sequence
 from scapy_chitchat.records.errors import Fields, read_item
 from scapy_chitchat.records.generated import READERS, VALUES
+from scapy_chitchat.wire.encoding.codec_helpers import PARSE_ERRORS, StuckError
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE, HEADERS, VERSION_AT
+from scapy_chitchat.wire.encoding.stream import DISPUTED_ERROR, UnpackerMissing, UnpackError, decompress_leniently
 from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
-from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
-from scapy_chitchat.wire.items import PARSE_ERRORS, StuckError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
-from scapy_chitchat.wire.stream import DISPUTED_ERROR, UnpackerMissing, UnpackError, decompress_leniently
 
 _ORDER_ERRORS_OF_ALL_RELEASES = frozenset({"no-node", "duplicate-node"})
 """The finding codes for a misplaced operation that every release rejects. chitchat 0.9 accepts ``version-order``."""

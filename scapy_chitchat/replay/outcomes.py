@@ -24,7 +24,7 @@ from scapy_chitchat.records.skimming import SkimOutcome, skim_streams
 from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.player import ReplayStoppedError
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 _TOO_LARGE = "the node has stored a value that is too large for it to send"

@@ -13,7 +13,7 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import body_id_of, delta_of, digest_of, keys_of
 from scapy_chitchat.records.skimming import Skimmed, SkimOutcome, skim_streams
-from scapy_chitchat.wire.stream import DISPUTED_ERROR
+from scapy_chitchat.wire.encoding.stream import DISPUTED_ERROR
 
 LARGEST_DECODED = 1024 * 1024
 """We don't decode more bytes than this, because a hostile message would take us longer than it takes the node."""

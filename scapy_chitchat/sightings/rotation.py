@@ -21,7 +21,7 @@ from scapy_chitchat.records.outlines import heartbeats
 from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK
 from scapy_chitchat.sightings.heartbeats import digest_in
 from scapy_chitchat.util.units import MILLISECOND, SECOND
-from scapy_chitchat.wire.headers import stated_type
+from scapy_chitchat.wire.encoding.headers import stated_type
 
 MAX_OVERLAP = 100 * MILLISECOND
 """Frames aren't always written in the order of their timestamps, so consecutive files may overlap by this much."""

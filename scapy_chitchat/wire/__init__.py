@@ -1,5 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Defines chitchat's wire format as Scapy layers. Read layers.py first for the format, and then packet.py.
+"""Defines chitchat's wire format as Scapy layers. Read layers.py first, and protocol.py for its numbers.
+
+Apart from annotations, each line only imports from those below it. A folder's ``__init__.py`` says where to start::
+
+    hooks/, pickling.py, key_values.py   what plugs the layers into Scapy, and helps scripts use them
+    layers.py                            the format
+    messages/                            how a header and a body behave in Scapy
+    lists/                               digests and deltas, and their blocks
+    packet/                              the base class: dissecting, building, copying and printing
+    fuzzing/                             random values and templates
+    edits/                               making sure that an edit reaches the wire
+    items/                               helpers for the items in lists
+    fields.py, field_contract.py         the types of fields
+    conditions.py, encoding/             when a field is sent, and the bytes of headers and streams
+    protocol.py, errors.py               the protocol's numbers, and what can go wrong
 
 The problem
 -----------
@@ -21,7 +35,7 @@ Terms
 - A *computed field* is a length, a count, an IP version or a list of blocks. It is computed from another field, whose
   value is its *basis*.
 - A *gap* is a Malformed or NotDissected packet in a list that doesn't have exactly the bytes of the missing items, so
-  the list can't be re-encoded. It has nothing to do with a gap in a capture. partial_streams.py has examples.
+  the list can't be re-encoded. It has nothing to do with a gap in a capture. lists/blocks_field.py has examples.
 - ``pkt.trouble`` is the first error that dissection found in a layer, or None. ``pkt.note(error)`` sets it.
 - A *draw* is a copy of a packet in which every random value is replaced by one outcome: ``next(iter(pkt))``.
 - A *bare* field is a field without its ConditionalField wrapper: ``inner(field)``.
@@ -46,19 +60,4 @@ for wrong lengths, and for all blocks, because a stream can be split and compres
     bytes(ack)                      # the items have 54 bytes now, so they are compressed into new blocks
 
 Bytes that can't be dissected are kept in a Malformed or NotDissected packet, which builds to the same bytes again.
-
-The modules
------------
-
-- The format: layers.py and protocol.py. headers.py, stream.py, legacy_zstd.py and items.py work on bytes, and don't
-  need Scapy.
-- Packets: packet.py, whose docstring lists the modules that do its work.
-- Fields: fields.py, conditions.py, lists.py (items) and blocks.py. The last two share elements.py.
-  partial_streams.py protects blocks that were only partly dissected, and undissected.py has the errors for that case.
-- Values: key_versions.py fills in unset versions, and templates.py expands the lists, ranges and subnets in items.
-- Frames: captured.py unsets the IP and UDP lengths and checksums when a message is edited. frames.py checks any
-  lengths that are still set.
-- Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
-  shortcuts.py creates and copies items.
-- Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
 """

@@ -29,7 +29,7 @@ class BreakOff(ValueError):
     offset = -1
     stream: str | None = None
 
-    # partly_read.py sets these on a body's first error, which the body's copies, draws and pickles all keep.
+    # partial_frames.py sets these on a body's first error, which the body's copies, draws and pickles all keep.
     required_size: int | None = None
     """The size of the message as it was dissected, if its frame only had a part of the datagram."""
     captured_sums: tuple[int, int] | None = None

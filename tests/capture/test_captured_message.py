@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp
-from scapy_chitchat.wire.stream import stream_bytes
+from scapy_chitchat.wire.encoding.stream import stream_bytes
 from tests.support.capture_files import pcap_bytes, pcap_header, pcap_record, udp_packet
 from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.packets import LARGE_SYN, SYN

@@ -275,5 +275,5 @@ def test_fuzzer_can_reduce_a_case_with_absent_numbers(project, message):
 
 
 def test_messages_of_every_version_pass_the_core_tests_that_are_generated_from_the_layers(project):
-    tests = ["wire/test_truncation.py", "records/test_every_version.py", "wireshark/test_declared_versions.py"]
+    tests = ["wire/packet/test_truncation.py", "records/test_every_version.py", "wireshark/test_declared_versions.py"]
     assert " passed" in project.python("-m", "pytest", "-q", *(f"tests/{name}" for name in tests))

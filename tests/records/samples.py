@@ -6,8 +6,8 @@ import pytest
 from scapy_chitchat import DecodeError, decode, findings
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp
 from scapy_chitchat.records.codec import item_bytes
+from scapy_chitchat.wire.encoding.stream import block_bytes
 from scapy_chitchat.wire.protocol import BlockType
-from scapy_chitchat.wire.stream import block_bytes
 
 ADDRESS = "127.0.0.1:7280"
 ACK_HEADER = b"\x53\xb0\0\2"

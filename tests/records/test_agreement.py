@@ -5,7 +5,7 @@ from itertools import islice
 from unittest import mock
 
 from scapy_chitchat import Chitchat
-from scapy_chitchat.wire.lists import READERS
+from scapy_chitchat.wire.lists.items_field import READERS
 from tests.support.mutator import Mutator
 from tools import mutations
 

@@ -15,7 +15,7 @@ from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.records import errors
 from scapy_chitchat.records.classes import Ack, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.codec import item_bytes
-from scapy_chitchat.wire.headers import HEADERS
+from scapy_chitchat.wire.encoding.headers import HEADERS
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.records.samples import decode_error, digest, entry, items_bytes, key_op, node_op
 

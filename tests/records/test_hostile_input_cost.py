@@ -8,8 +8,8 @@ import pytest
 
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.records.classes import SetMaxVersionOp
+from scapy_chitchat.wire.encoding.stream import block_bytes, compress_block
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, STREAM_LIMIT
-from scapy_chitchat.wire.stream import block_bytes, compress_block
 from tests.records.samples import (
     ACK_HEADER,
     END_OF_STREAM,

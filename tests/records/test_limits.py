@@ -5,8 +5,8 @@ import sys
 
 from scapy_chitchat import decode, encode
 from scapy_chitchat.records.classes import Ack, SetMaxVersionOp
+from scapy_chitchat.wire.encoding.stream import stream_bytes
 from scapy_chitchat.wire.protocol import MAX_ITEMS
-from scapy_chitchat.wire.stream import stream_bytes
 from tests.records.samples import (
     ACK_HEADER,
     UNKNOWN,

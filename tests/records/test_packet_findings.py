@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests what ``findings()`` learns from a Scapy packet, beyond the bytes of its message.
 
-tests/wire/test_frames.py tries the stale lengths with more kinds of headers.
+tests/wire/edits/test_frame_lengths.py tries the stale lengths with more kinds of headers.
 """
 
 import pytest

@@ -8,7 +8,7 @@ from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.codec import Decoded, decode_whole
 from scapy_chitchat.records.generated import VALUES
 from scapy_chitchat.records.places import digest_place, length_fields, with_blocks
-from scapy_chitchat.wire.headers import HEADER_SIZE
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from tests.records.samples import END_OF_STREAM, digest, items_bytes, key_op, node_op, uncompressed_block
 
 

@@ -8,7 +8,7 @@ import pytest
 from scapy_chitchat import encode, findings, read_messages
 from scapy_chitchat.records.classes import Ack, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.places import with_blocks
-from scapy_chitchat.wire.headers import HEADER_SIZE
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
 from tests.records.samples import (
     ADDRESS,

@@ -11,7 +11,7 @@ from scapy_chitchat import encode
 from scapy_chitchat.records import skimming
 from scapy_chitchat.records.classes import Ack, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.skimming import SkimOutcome, skim_streams
-from scapy_chitchat.wire.stream import frame_start
+from scapy_chitchat.wire.encoding.stream import frame_start
 from tests.records.samples import (
     UNKNOWN,
     ack_with_blocks,

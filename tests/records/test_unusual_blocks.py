@@ -11,8 +11,8 @@ import zstandard
 from scapy_chitchat.records.checks import unusual
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.records.places import with_blocks
+from scapy_chitchat.wire.encoding.stream import compress_block, frame_start
 from scapy_chitchat.wire.protocol import BLOCK_SIZE
-from scapy_chitchat.wire.stream import compress_block, frame_start
 from tests.records.samples import END_OF_STREAM, compressed_block, entry, finding_codes, items_bytes, key_op, node_op
 
 

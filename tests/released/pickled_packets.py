@@ -27,7 +27,7 @@ from scapy_chitchat import (
     UnbuildableError,
     findings,
 )
-from scapy_chitchat.wire.frames import partial_size
+from scapy_chitchat.wire.edits.frame_lengths import partial_size
 
 PCAPS = Path(__file__).parents[2] / "pcaps"
 UNBUILDABLE = "UnbuildableError"

@@ -21,8 +21,8 @@ from scapy_chitchat.replay import Rewriting, gate, remote_addresses
 from scapy_chitchat.replay.channels import endpoints
 from scapy_chitchat.replay.gate import NAMES_ELSEWHERE, REMOTE_VALUES, UNREAD_BLOCK, UNREADABLE, Gate, Saving, Sending
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriter, with_loopback
+from scapy_chitchat.wire.encoding.stream import compress_block
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
-from scapy_chitchat.wire.stream import compress_block
 from tests.support import PCAPS
 from tests.support.replaying import member_entry, member_syn
 

@@ -21,7 +21,7 @@ from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, SetMa
 from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.replay import Messages, Pace, names_elsewhere
 from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED
-from scapy_chitchat.wire.stream import block_bytes
+from scapy_chitchat.wire.encoding.stream import block_bytes
 from tests.support.legacy_zstd import END_BLOCK, LEGACY_HEADERS, frame_of_version, raw_block
 from tests.support.peers import Oracle
 from tests.support.programs import needs_library, needs_peer

@@ -2,8 +2,8 @@
 """Builds valid messages that expand to many megabytes."""
 
 from scapy_chitchat import NodeOp, SetMaxVersionOp
+from scapy_chitchat.wire.encoding.stream import block_bytes, compress_block
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM
-from scapy_chitchat.wire.stream import block_bytes, compress_block
 
 ACK_HEADER = b"\x53\xb0\0\2"
 

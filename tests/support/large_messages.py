@@ -13,8 +13,8 @@ from scapy.utils import wrpcap
 from scapy_chitchat.records.classes import Ack, DeltaItem, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode, item_bytes
 from scapy_chitchat.records.places import with_blocks
+from scapy_chitchat.wire.encoding.stream import block_bytes, stream_bytes
 from scapy_chitchat.wire.protocol import BlockType
-from scapy_chitchat.wire.stream import block_bytes, stream_bytes
 
 A, B = "127.0.0.1", "127.0.0.2"
 PORT = 7280

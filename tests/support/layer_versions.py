@@ -7,7 +7,7 @@ from scapy.fields import LEIntField, LELongField
 
 from scapy_chitchat.wire.conditions import inner, presence_bytes
 from scapy_chitchat.wire.fields import StringField
-from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.lists.items_field import ItemsField
 
 
 def is_in_version(layer, field, version):

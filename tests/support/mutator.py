@@ -23,10 +23,10 @@ from scapy_chitchat import (
     UnbuildableError,
     read_messages,
 )
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.elements import items_bytes
 from scapy_chitchat.wire.layers import DELTA, MESSAGES
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.elements import items_bytes
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
 from tests.support.layer_versions import filled, item_layers_in_version

@@ -12,11 +12,11 @@ from typing import Any
 from scapy.fields import ConditionalField, FieldLenField, LELongField
 from scapy.packet import Packet, bind_layers
 
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import OnlyIf, Unless
 from scapy_chitchat.wire.fields import KnownByteField, MagicField, PackedField, StringField, as_is
-from scapy_chitchat.wire.lists import ItemsField
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import ItemsField
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 
 PORT = 7777
 

@@ -29,11 +29,11 @@ import pytest
 from scapy.fields import ConditionalField
 from scapy.packet import NoPayload, Packet, Raw
 
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import ABSENT
 from scapy_chitchat.wire.fields import AddressField, NoteField
-from scapy_chitchat.wire.lists import ItemsField
-from scapy_chitchat.wire.packet import Malformed
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import ItemsField
+from scapy_chitchat.wire.packet.wire_packet import Malformed
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME

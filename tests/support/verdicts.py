@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from scapy_chitchat.records.codec import DecodeError, out_of_sequence
-from scapy_chitchat.wire.headers import type_of, version_of
+from scapy_chitchat.wire.encoding.headers import type_of, version_of
 from scapy_chitchat.wire.protocol import DeletionStatus, DeltaOpTag, ProtocolVersion
 from tests.support.releases import NEWEST
 

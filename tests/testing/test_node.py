@@ -15,8 +15,8 @@ from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
 from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
 from scapy_chitchat.testing import given_run
 from scapy_chitchat.testing.node import NodeUnderTest
+from scapy_chitchat.wire.encoding.stream import block_bytes
 from scapy_chitchat.wire.protocol import BlockType
-from scapy_chitchat.wire.stream import block_bytes
 from tests.support import PCAPS
 from tests.support.fuzzing import (
     FAKE_NODE_EXIT,

@@ -12,8 +12,8 @@ from scapy.config import conf
 from scapy.layers.inet import IP, UDP
 
 from scapy_chitchat import Block, Chitchat, findings
+from scapy_chitchat.wire.encoding.stream import block_bytes
 from scapy_chitchat.wire.protocol import BlockType
-from scapy_chitchat.wire.stream import block_bytes
 
 UNKNOWN = 255
 """A number that is not a valid version, message type, block type, tag or status, and isn't likely to become one."""
@@ -70,7 +70,7 @@ def max_items(limit):
 
 def dissection_limit(size):
     """Return a context manager that limits how many decompressed bytes of a stream are dissected."""
-    return mock.patch("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", size)
+    return mock.patch("scapy_chitchat.wire.lists.blocks_field.DISSECTION_LIMIT", size)
 
 
 def unpickled(packet):

@@ -24,7 +24,7 @@ from scapy_chitchat.wire.fields import (
     measured_by,
 )
 from scapy_chitchat.wire.layers import ITEMS, MESSAGES
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 from scapy_chitchat.wire.protocol import MAGIC, MAX_U64, DeletionStatus
 from tests.support.packets import SYN, redissect
 from tests.wire.samples import truncated_capture, unpickled

@@ -26,10 +26,10 @@ from scapy_chitchat import (
     SetMaxVersionOp,
 )
 from scapy_chitchat.net.addresses import address_bytes
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import measured_by
-from scapy_chitchat.wire.lists import READERS, ItemsField
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import READERS, ItemsField
 from tests.support.packets import EVAL_NAMESPACE, redissect
 from tests.wire.samples import ack_with_blocks, unpickled
 

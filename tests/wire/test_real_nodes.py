@@ -8,7 +8,7 @@ from scapy.packet import Padding, Raw
 
 from scapy_chitchat import Chitchat, KeyValueOp, Malformed, NodeDigest, NodeOp, read_messages
 from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.lists.items_field import ItemsField
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.debug_text import parse, to_debug_form
 from tests.support.layer_values import layer_values

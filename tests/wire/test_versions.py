@@ -21,9 +21,9 @@ from scapy_chitchat import (
     UnbuildableError,
 )
 from scapy_chitchat.wire.conditions import Before, OnlyIf, Since, Unless
-from scapy_chitchat.wire.headers import HEADER_SIZE, version_of
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE, version_of
 from scapy_chitchat.wire.layers import V1, ChitchatMessage
-from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.lists.items_field import ItemsField
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support.packets import built_syn_ack, redissect
 from tests.wire.samples import UNKNOWN, draw, end_block

@@ -6,10 +6,10 @@ from functools import cache, lru_cache
 import pytest
 
 from scapy_chitchat import Chitchat, NodeDigest, findings, read_messages
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import inner
-from scapy_chitchat.wire.elements import items_bytes
 from scapy_chitchat.wire.layers import ITEMS
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.elements import items_bytes
 from scapy_chitchat.wireshark.model.names import snake_case
 from tests.support.capture_files import write_datagrams
 from tests.support.captures import frame_limit

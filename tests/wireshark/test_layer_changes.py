@@ -19,7 +19,7 @@ from scapy_chitchat.wire.layers import (
     NodeDigest,
     NodeOp,
 )
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 from scapy_chitchat.wire.protocol import BlockType, DeltaOpTag, MessageType, ProtocolVersion
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of

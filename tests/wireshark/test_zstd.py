@@ -17,7 +17,7 @@ from typing import NamedTuple
 import pytest
 import zstandard
 
-from scapy_chitchat.wire.stream import decompress_leniently, ffi, lib
+from scapy_chitchat.wire.encoding.stream import decompress_leniently, ffi, lib
 from tests.support import ROOT
 from tests.support.programs import skip_unless_installed
 

@@ -5,7 +5,7 @@ Scapy reads a packet one field at a time, which is far too slow for a digest of 
 call can read a string and all the numbers after it, but writing such code by hand would leave us with two definitions
 of the wire format to keep in sync. We generate it instead:
 
-    wire/layers.py  ->  values.py  ->  statements.py  ->  packets.py  ->  wire/generated.py
+    wire/layers.py  ->  values.py  ->  statements.py  ->  packets.py  ->  wire/lists/generated.py
                                                       ->  records.py  ->  records/generated.py
 
 - values.py groups a layer's fields into *values*, such as a string together with its length.
@@ -14,7 +14,8 @@ of the wire format to keep in sync. We generate it instead:
 - checks.py runs first, and refuses the changes that the handwritten code can't follow.
 
 The generator is easier to follow once you've read its output. The generated code only handles what real nodes send. If
-it raises an error, wire/lists.py or records/errors.py reads the item again, field by field, to find out what's wrong.
+it raises an error, wire/lists/items_field.py or records/errors.py reads the item again, field by field, to find
+out what's wrong.
 """
 
 import subprocess
@@ -34,7 +35,7 @@ def sources() -> dict[Path, str]:
     """Return the unformatted source of each generated module, by path. May raise UnsupportedError."""
     check_layers()
     return {
-        PACKAGE / "wire" / "generated.py": packets.module_source(),
+        PACKAGE / "wire" / "lists" / "generated.py": packets.module_source(),
         PACKAGE / "records" / "generated.py": records.module_source(),
     }
 

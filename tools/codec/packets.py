@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Generates wire/generated.py, which reads and writes digest entries and delta operations as Scapy packets.
+"""Generates wire/lists/generated.py, which reads and writes digest entries and delta operations as Scapy packets.
 
 Start at ``module_source``, which fills in the template below with one reader per list and one writer per type of item.
 The examples in the docstrings show the generated code.
@@ -27,9 +27,11 @@ from struct import Struct
 from typing import Any
 
 from scapy_chitchat.wire import protocol as enums
+from scapy_chitchat.wire.encoding.codec_helpers import (
+    IPS_AND_PORTS, PARSE_ERRORS, SOCKET_SIZES, StuckError, socket_bytes, unpackers
+)
 from scapy_chitchat.wire.fields import utf8_text
-from scapy_chitchat.wire.items import IPS_AND_PORTS, PARSE_ERRORS, SOCKET_SIZES, StuckError, socket_bytes, unpackers
-from scapy_chitchat.wire.shortcuts import blank
+from scapy_chitchat.wire.items.shortcuts import blank
 
 CHECKSUM = {checksum:#010x}
 """The checksum of the layers from which this module was generated."""
@@ -128,7 +130,7 @@ def writer_function(layer: Any) -> str:
 
 
 def module_source() -> str:
-    """Return the source of wire/generated.py."""
+    """Return the source of wire/lists/generated.py."""
     functions = "\n\n\n".join([*map(reader_function, LISTS.values()), *map(writer_function, layers.ITEMS)])
     writers = ", ".join(f'"{layer.__name__}": write_{snake_case(layer.__name__)}' for layer in layers.ITEMS)
     constants = define_constants(functions)

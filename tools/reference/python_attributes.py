@@ -13,7 +13,7 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.fuzz import Report
 from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.layers import AboutNode
-from scapy_chitchat.wire.packet import UnreadBytes
+from scapy_chitchat.wire.packet.wire_packet import UnreadBytes
 from scapy_chitchat.wire.protocol import DeltaOpTag, ProtocolVersion, one_of
 from tools.reference import json_keys
 from tools.reference.markdown import code, paragraph

@@ -16,9 +16,9 @@ from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.codec import OPERATIONS, least_size
 from scapy_chitchat.records.outlines import count_items, excess_growth
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
+from scapy_chitchat.wire.encoding.stream import unpacked_size
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, ProtocolVersion
-from scapy_chitchat.wire.stream import unpacked_size
 
 RATES = (15_000, 30_000, 60_000)
 """The work per second that a socket, a host and all senders may cause. The unit is an item of a digest or delta."""

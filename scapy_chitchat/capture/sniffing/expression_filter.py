@@ -18,7 +18,7 @@ from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter, Skipped
 from scapy_chitchat.capture.udp_finder import PacketId, UdpFinder, UdpPacket
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.net.packets import PROTOCOL_UDP
-from scapy_chitchat.wire.headers import MAGIC_BYTES
+from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
 
 
 class _FrameFragments:

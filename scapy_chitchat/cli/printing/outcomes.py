@@ -14,7 +14,7 @@ from scapy_chitchat.cli.printing.message_formats import key_value_line
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay.outcomes import MessageOutcome
 from scapy_chitchat.util.text import counted, harmless_json, printable
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 
 _REMOVED_FIELDS = ("node_id", "generation_id", "key")
 _KEY_FIELDS = (*_REMOVED_FIELDS, "value", "version", "status")

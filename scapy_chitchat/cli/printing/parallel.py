@@ -34,7 +34,7 @@ from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
 from scapy_chitchat.records.outlines import excess_growth
 from scapy_chitchat.util.workers import Worker, Workers
-from scapy_chitchat.wire.stream import unpacked_size
+from scapy_chitchat.wire.encoding.stream import unpacked_size
 
 MAX_BYTES = 1 << 18
 """A batch is closed once it exceeds this size, which is a few hundredths of a second of work."""

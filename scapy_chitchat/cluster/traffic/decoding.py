@@ -20,7 +20,7 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import Digest as DigestOutline
 from scapy_chitchat.records.outlines import Outline, operations, outline
 from scapy_chitchat.records.sections import keys_of, sections
-from scapy_chitchat.wire.headers import has_unknown_type
+from scapy_chitchat.wire.encoding.headers import has_unknown_type
 
 
 class ReadSection(NamedTuple):

@@ -14,8 +14,8 @@ from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import encode, item_bytes
 from scapy_chitchat.records.places import with_blocks
+from scapy_chitchat.wire.encoding.stream import block_bytes, compress_block
 from scapy_chitchat.wire.protocol import BlockType, ProtocolVersion
-from scapy_chitchat.wire.stream import block_bytes, compress_block
 
 NODE = FAKE_NODES[0]
 """The node that the messages are about."""

@@ -16,7 +16,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import one_line
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.conditions import ABSENT
-from scapy_chitchat.wire.packet import Malformed, NotDissected
+from scapy_chitchat.wire.packet.wire_packet import Malformed, NotDissected
 
 _PROGRAM = """\
 {comments}

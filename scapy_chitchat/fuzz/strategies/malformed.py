@@ -27,11 +27,11 @@ from scapy_chitchat.records.places import length_fields, with_blocks
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.conditions import inner, removed_numbers, versioned_fields
+from scapy_chitchat.wire.encoding.stream import block_bytes, stream_bytes
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.fields import measured_by
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, MAX_DATAGRAM, BlockType, ProtocolVersion
-from scapy_chitchat.wire.stream import block_bytes, stream_bytes
 
 
 def _base(draw: Draw) -> bytes:

@@ -18,8 +18,8 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.conditions import BareField, inner, presence_bytes, versioned_fields
 from scapy_chitchat.wire.fields import AddressField, KnownByteField, StringField
-from scapy_chitchat.wire.lists import ItemsField
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.lists.items_field import ItemsField
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 VERSIONS = [version.value for version in ProtocolVersion if version > ProtocolVersion.V1]

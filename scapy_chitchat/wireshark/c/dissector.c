@@ -80,7 +80,7 @@ static ws_bool_t dissect_heuristic(tvbuff_t *tvb, packet_info *pinfo, proto_tree
     tvbuff_t *inside = skip_prefix(tvb);
     if (!inside || !looks_like_message(inside))
         return false;
-    /* A DNS query whose ID is our magic number would pass for a Syn. See starts_like_message in wire/headers.py. */
+    /* A DNS query whose ID is our magic number would pass for a Syn. See starts_like_message in wire/encoding/headers.py. */
     if (tvb_memeql(inside, 3, (const uint8_t *)"\0\0\1\0\0\0\0", 7) == 0)
         return false;
     conversation_set_dissector(find_or_create_conversation(pinfo), handle);

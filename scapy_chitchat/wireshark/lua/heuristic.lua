@@ -6,7 +6,7 @@
 local Dissector, Fields, Layers = require("dissector"), require("fields"), require("layers")
 local PROTOCOL = Fields.PROTOCOL
 
--- A DNS query whose ID is our magic number would pass for a Syn. See starts_like_message in wire/headers.py.
+-- A DNS query whose ID is our magic number would pass for a Syn. See starts_like_message in wire/encoding/headers.py.
 local function is_message(bytes)
   return Layers.looks_like_header(bytes) and bytes:sub(4, 10) ~= "\0\0\1\0\0\0\0"
 end

@@ -12,11 +12,11 @@ from scapy.fields import AnyField
 from scapy.packet import Packet
 
 from scapy_chitchat.wire import fields as wire
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import VERSION, BareField, OnlyIf
-from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.encoding.stream import decompress_block
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import ItemsField
 from scapy_chitchat.wire.protocol import FIRST_VERSIONS
-from scapy_chitchat.wire.stream import decompress_block
 from scapy_chitchat.wireshark.model import specs
 from scapy_chitchat.wireshark.model.names import snake_case
 from scapy_chitchat.wireshark.model.shown import DATE_FIELDS, ExtraFields, ShownFields, item_label

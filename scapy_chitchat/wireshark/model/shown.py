@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 from scapy.fields import FieldLenField
 
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, MagicField, PackedField
-from scapy_chitchat.wire.lists import ItemsField
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import ItemsField
 from scapy_chitchat.wireshark.model.names import label, snake_case, title
 from scapy_chitchat.wireshark.model.structure import CannotDescribeError, Layer, Structure, bare_fields
 

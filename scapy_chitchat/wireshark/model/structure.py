@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator
 from scapy.fields import AnyField, ConditionalField, Emph, Field
 from scapy.packet import Packet
 
-from scapy_chitchat.wire.blocks import BlocksField
 from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wire.fields import BytesField, IPVersionField, KnownByteField, MagicField
-from scapy_chitchat.wire.lists import ItemsField
-from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.lists.blocks_field import BlocksField
+from scapy_chitchat.wire.lists.items_field import ItemsField
+from scapy_chitchat.wire.packet.wire_packet import WirePacket
 from scapy_chitchat.wireshark.model.names import snake_case
 
 type Layer = type[WirePacket]

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeOp
-from scapy_chitchat.wire.stream import block_bytes
+from scapy_chitchat.wire.encoding.stream import block_bytes
 from tests.support.commands import PROGRAM
 from tests.support.decompression_bombs import ACK_HEADER
 from tests.support.legacy_zstd import legacy_frame

@@ -14,7 +14,7 @@ from scapy_chitchat.fuzz.findings import narrowing
 from scapy_chitchat.fuzz.process import Process, fill_placeholders
 from scapy_chitchat.fuzz.strategies.messages import syn_ack
 from scapy_chitchat.records.classes import Ack
-from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 from tests.support.fuzzing import (
     FAKE_NODE_EXIT,
