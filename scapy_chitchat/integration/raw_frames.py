@@ -35,9 +35,15 @@ def raw_receiver(sock: SuperSocket) -> Callable[..., RawFrame | None] | None:
     """Return a replacement for ``type(sock).recv``, or None if the socket has its own way of building packets."""
     if getattr(sock.recv, "__func__", None) is SuperSocket.recv:
         return _from_live_socket
-    if {"recv", "read_packet"} & vars(sock).keys():  # the program has replaced a method of this reader
+    if any(_is_replaced(sock, name) for name in ("recv", "read_packet") if hasattr(sock, name)):
         return None
     return _FILE_RECEIVERS.get(type(sock))
+
+
+def _is_replaced(reader: object, method: str) -> bool:
+    """Return whether a reader's method was defined outside the module of its class. ``__module__`` may be copied."""
+    namespace: dict[str, Any] = getattr(getattr(reader, method), "__globals__", {})
+    return namespace.get("__name__") != type(reader).__module__
 
 
 def _from_live_socket(sock: Any, size: int = MTU) -> RawFrame | None:

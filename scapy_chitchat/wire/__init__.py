@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Defines chitchat's wire format as Scapy layers. Read layers.py first, and protocol.py for its numbers.
 
-Apart from annotations, each line only imports from those below it. A folder's ``__init__.py`` says where to start::
+Apart from annotations, the modules on each line only import from the lines below. Each folder says where to start::
 
     hooks/, pickling.py, key_values.py   what plugs the layers into Scapy, and helps scripts use them
     layers.py                            the format

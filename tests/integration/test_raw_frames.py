@@ -117,3 +117,10 @@ def test_method_that_is_assigned_to_a_reader_is_called(method):
     with patch.object(reader, method, wraps=getattr(reader, method)) as wrapper, reader:
         sniff(opened_socket=reader, session=ChitchatSession, count=3)
     assert wrapper.call_count == 3
+
+
+@pytest.mark.parametrize("method", ["recv", "read_packet"])
+def test_method_that_is_replaced_in_the_class_of_a_reader_is_called(method):
+    with patch.object(PcapReader, method, autospec=True, side_effect=getattr(PcapReader, method)) as wrapper:
+        sniff(offline=str(THREE_NODES_PCAP), session=ChitchatSession, count=3)
+    assert wrapper.call_count == 3

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Random values, and fields with several values. Start with random_messages.py, which is behind Scapy's ``fuzz()``.
 
-There, ``RandItems`` chooses the length of a digest or a delta, and ``fuzzed_clone`` occasionally sends a wrong one.
+In that file, ``RandItems`` chooses how many items a list has, and ``fuzzed_clone`` occasionally sets a wrong count.
 """
 
 # Stored pickles look for these classes here.

@@ -69,7 +69,7 @@ def _take_unclaimed_messages(udp: Any) -> None:
 def register(ext: ScapyExt) -> None:
     """Register the module ``scapy.contrib.chitchat`` in ``ext``, the object that Scapy passes to an extension."""
     ext.config(name="scapy-chitchat", version=__version__)  # type: ignore[no-untyped-call]  # Scapy gives it no types
-    path = Path(__file__).parent.parent / "integration" / "contrib.py"
+    path = Path(__file__).parents[2] / "integration" / "contrib.py"
     ext.register(  # type: ignore[no-untyped-call]
         name="chitchat", mode=ext.MODE.CONTRIB, path=path, default=False
     )

@@ -34,13 +34,13 @@ from scapy_chitchat.wire.protocol import MessageType, first_version
 
 
 class HeaderLayer(WirePacket):
-    """The behavior of a message's header, which chooses the body and stands for the whole message in its frame."""
+    """The behavior of a message's header, which chooses the body and represents the whole message in its frame."""
 
     _bodies: ClassVar[Mapping[MessageType, type[Packet]]]
     """The body layer for each message type."""
 
     def read_fields(self, s: bytes) -> bytes:
-        """Read the header, and return the bytes after it. A type that its version lacks is an error."""
+        """Read the header, and return the bytes after it. A type that doesn't exist in that version is an error."""
         rest = super().read_fields(s)
         if self.trouble:
             return rest
