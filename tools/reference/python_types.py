@@ -7,6 +7,8 @@ import sys
 from collections.abc import Iterable
 from typing import Any, Literal, get_origin
 
+from scapy.packet import Packet
+
 from scapy_chitchat.wire.protocol import DeltaOpTag
 from tools.reference.markdown import OutOfStepError
 from tools.reference.public_names import SHOWN
@@ -41,6 +43,8 @@ def display_type(annotation: str, owner: Any) -> str:
 
     def expand_alias(match: re.Match[str]) -> str:
         alias = getattr(sys.modules[owner.__module__], match[0], None)
+        if isinstance(alias, type) and issubclass(alias, Packet):
+            return match[0]  # in the source, a layer has the same name as its record
         return "str" if get_origin(alias) is Literal else _ALIASES.get(match[0], match[0])
 
     text = TYPE_NAME.sub(expand_alias, annotation)

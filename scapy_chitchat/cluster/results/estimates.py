@@ -24,9 +24,9 @@ class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     gossip_interval: Estimate | None
     """The median time between rounds."""
     tombstone_grace: Estimate | None
-    """The ``marked_for_deletion_grace_period``: the time from a deletion to the round in which it was collected."""
+    """The ``marked_for_deletion_grace_period``, for which nodes keep a deleted key."""
     dead_grace: Estimate | None
-    """The ``dead_node_grace_period``: twice the time from marking a node as dead to leaving it out of the digests."""
+    """The ``dead_node_grace_period``, for which nodes remember a dead node."""
     initial_interval: Estimate | None
     """The failure detector's ``initial_interval``. It can only be measured in a cluster of up to four nodes."""
     predicted: float | None

@@ -25,7 +25,6 @@ def bind(*ports: int) -> None:
 
     You rarely need this, because a message with a valid header is dissected on any port that no other layer claims.
     Call it if Scapy has another layer for your port, or to also dissect messages with an unknown version or type.
-    Ports 7280, 7282 and 10000 are bound when you import the package.
 
     If Scapy has another layer for one of the ports, that layer still gets the datagrams that aren't chitchat messages.
 
