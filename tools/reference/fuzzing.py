@@ -66,7 +66,7 @@ REPEATABILITY = (
 )
 
 BLIND_SPOTS = (
-    "Nodes don't report which members they consider live, so the checks infer that from the stored heartbeats.",
+    "Nodes don't report which members they consider live, so the checks can only infer that.",
     "A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check.",
     "A forged update goes unnoticed if the node writes the same update at that moment.",
     "Memory and CPU time are measured for the whole process, so the checks cannot tell chitchat from the application.",
@@ -77,25 +77,11 @@ BLIND_SPOTS = (
 HOST_REPLACEMENTS = (
     ("An IP address", "`10.42.3.12`, `2001:db8::7`", "`127.66.3.12`, `::1`"),
     ("A name in a URL or gRPC target", "`https://example.org/a`, `dns:///indexer:7281`", "`localhost` as the name"),
-    ("A name with port 80, 443, or 1000 and above", "`db-0.prod:5432`, `3f4e5a6b7c8d:7281`", "`localhost` as the name"),
+    ("A name with a likely port", "`db-0.prod:5432`, `ldap.prod.example:636`", "`localhost` as the name"),
     (
-        "A single name under a key that ends in `host`, `hostname`, `addr`, `address` or `endpoint`",
-        '`"host": "db"`',
-        "`localhost`",
-    ),
-    ("A name with three parts, before port 22, 25, 389 or 636", "`ldap.prod.example:636`", "`localhost` as the name"),
-    (
-        "A name with three parts, under a key or field that ends in one of those five words, `seed`, `peer`, `broker` "
-        "or `server`, or in their plurals",
-        "`brokers=a.prod.example,b.prod.example`",
+        "A name under a key or field that suggests a host",
+        '`"host": "db"`, `brokers=a.prod.example,b.prod.example`',
         "`localhost` for each name",
-    ),
-    ("A flag", '`"is_host": "false"`', "the same value"),
-    ("A PCI, MAC, email or wallet address", '`"pci_address": "0000:c5:00.0"`', "the same value"),
-    (
-        "A plain word with a number that isn't a well-known port, unless the key suggests an address",
-        "`cpu:4000`",
-        "the same value",
     ),
 )
 
@@ -175,10 +161,9 @@ def _sections_on_results() -> Iterator[str]:
     yield "## The idle control"
     yield paragraph(
         """A node can fail for reasons of its own, for example when a background thread panics. So before a case counts
-        as reproduced, the fuzzer leaves a fresh node alone for longer than the failure took: twice as long for the
-        first five seconds, and at least one and a half times as long after that. If that node fails too, the fuzzer
-        says so, shows its log, and blames no message. `fuzz reproduce`, `fuzz minimize` and `assert_survives` then fail
-        without changing the saved finding."""
+        as reproduced, the fuzzer leaves a fresh node alone for longer than the failure took. If that node fails too,
+        the fuzzer says so, shows its log, and blames no message. `fuzz reproduce`, `fuzz minimize` and
+        `assert_survives` then fail without changing the saved finding."""
     )
     yield "The control needs `--spawn` or a supervisor, and it can miss a failure that comes at random."
     yield "## The --known file"
@@ -221,38 +206,36 @@ def _sections_on_results() -> Iterator[str]:
 def _sections_on_running() -> Iterator[str]:
     yield "## Starting and stopping the node"
     yield paragraph(
-        """If your node listens on `0.0.0.0`, use `--to 127.0.0.1:PORT`. It may advertise any address of this
-        machine. The fuzzer recognizes panics logged by Rust's default hook, tracing-panic, log-panics and
-        color-eyre, and ignores lines that only mention one, such as `panics=0`. A panic that isn't logged to standard
-        output or standard error is only noticed if the node exits or stops gossiping."""
+        """If your node listens on `0.0.0.0`, use `--to 127.0.0.1:PORT`. It may advertise any address of this machine.
+        The fuzzer recognizes panics logged by Rust's default hook, tracing-panic, log-panics and color-eyre. A panic
+        that isn't logged to standard output or standard error is only noticed if the node exits or stops gossiping."""
     )
     yield paragraph(
         """To test a node that is already running, or any node on Windows, use `--to` without `--spawn`. The fuzzer
         then can't read panics or minimize cases, and it stops when the node does."""
     )
     yield paragraph(
-        """A wrapper such as a script or `docker run` has 5 s to clean up after SIGTERM before its processes are
-        killed. Run Docker with `--init --rm --network host`; without `--init`, the node ignores SIGTERM. If the
-        fuzzer itself is killed, a watchdog process stops the node. The watchdog is written in Python too, so `pkill
-        -9 python` leaves the node running."""
+        """A wrapper such as a script or `docker run` has 5 s to clean up after SIGTERM before its processes are killed.
+        Run Docker with `--init --rm --network host`; without `--init`, the node ignores SIGTERM. The node is stopped
+        even if the fuzzer is killed, unless you kill every Python process at once."""
     )
     yield paragraph(
-        """Many applications gossip for a few seconds before they read any keys, so the fuzzer waits for `--check` to
-        pass after each start. Without a check, it notes which keys the node sets late in its first start, such as
-        `readiness=READY`, and waits for those. If your node routes requests to the simulated members, the check
-        fails simply because nothing is listening there. The fuzzer detects this, and ignores the check's result
-        until those members have died."""
+        """If your application gossips for a while before it reads any keys, give it a `--check`, so that the fuzzer
+        knows when it's ready. You don't get a finding if the check only fails because your node routes requests to the
+        simulated members, where nothing is listening."""
     )
     yield "## Which hosts are replaced"
     yield paragraph(
-        """To keep traffic on your machine, the fuzzer replaces the hosts in the values it has learned. It recognizes
-        a host from the value and from its key or field name. The last column is for the members that it simulates. When
-        it mutates captured messages, each host gets an address of its own instead, as with `replay --to-loopback`."""
+        """To keep traffic on your machine, the fuzzer replaces the hosts in the values it has learned. The table shows
+        what the simulated members get. In mutated messages from a capture, each host gets an address of its own
+        instead, as with `replay --to-loopback`."""
     )
     yield table(("Value", "Examples", "What the node gets"), HOST_REPLACEMENTS)
     yield paragraph(
-        """Any other host name looks like an ordinary word and reaches the node unchanged. So does a bare word in one
-        of your own cases, such as `api_addr=garbage`."""
+        """Other host names look like ordinary words, and reach the node unchanged. That can include a short name such
+        as `db` under a key like `seeds`, or a bare word in one of your own cases, such as `api_addr=garbage`. To be
+        sure that nothing leaves your machine, use a
+        [network namespace](../fuzzing.md#keep-the-traffic-on-your-machine)."""
     )
     yield paragraph(
         """If a finding from an earlier release has hosts that only this one recognizes, they're replaced when you
@@ -260,14 +243,13 @@ def _sections_on_running() -> Iterator[str]:
     )
     yield "## How long to run"
     yield paragraph(
-        """The `keys` strategy, which tests your application, runs first and normally gets up to three minutes of a
-        five-minute run. The strategies that test chitchat share the rest. If that wasn't enough time, the report
-        suggests a value for `--seconds`, and `--json` lists everything that was and wasn't tested."""
+        """The `keys` strategy, which tests your application, runs first, and the strategies that test chitchat share
+        the remaining time. If the run was too short, the report suggests a value for `--seconds`, and `--json` lists
+        everything that was and wasn't tested."""
     )
     yield paragraph(
         """Use `--seconds` rather than `--count` for a thorough test. Your application may only read a key when a timer
-        fires, so the fuzzer waits for timers of up to 10 s. With `--count`, it skips those slow tests, and `keys` gets
-        at most half of the cases."""
+        fires, so the fuzzer waits for timers of up to 10 s. With `--count`, it skips those slow tests."""
     )
     yield paragraph(
         """Run the fuzzer again after you fix a bug. Once it knows the cause of a failure, it skips similar values, and
@@ -349,10 +331,10 @@ def _sections_on_checks() -> Iterator[str]:
     )
     yield "## State checks"
     yield paragraph(
-        """After each batch of cases, the fuzzer checks that the node still has its own keys and versions, hasn't
-        added the members that the cases made up, and has a correct copy of `witness`, a well-behaved simulated
-        member. It also looks for responses that are much larger than the request, since they allow amplification
-        attacks. On Linux, with `--spawn` and outside a container, it checks memory use and CPU time as well."""
+        """The fuzzer checks that the node still has its own keys and versions, hasn't added the members that the cases
+        made up, and has a correct copy of `witness`, a well-behaved simulated member. It also looks for responses that
+        are much larger than the request, since they allow amplification attacks. On Linux, with `--spawn` and outside a
+        container, it checks memory use and CPU time as well."""
     )
     yield paragraph(
         """Some corruption only shows when a key changes, so have your node update one during the test. The checks
