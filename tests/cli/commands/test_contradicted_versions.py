@@ -130,3 +130,14 @@ def test_key_is_contradicted_as_long_as_its_last_version_is(seed):
             inject(engine, injected_key, version)
             expected |= {own_key: version, injected_key: version}
         assert owner_json(engine).get("contradicted", {}) == expected
+
+
+@pytest.mark.parametrize("is_injected_first", [False, True])
+def test_both_changes_are_listed_whichever_came_first(is_injected_first):
+    engine = engine_with_two_keys()
+    steps = [lambda: change(engine, "new", 3, receivers=[C]), lambda: inject(engine, "fresh", 3)]
+    for step in reversed(steps) if is_injected_first else steps:
+        step()
+    for observer in (B, C):
+        keys = engine.keys(observer, A)
+        assert [(keys[key].value, keys[key].certain) for key in ("new", "fresh")] == [("v", False), ("injected", False)]
