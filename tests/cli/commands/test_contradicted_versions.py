@@ -141,3 +141,17 @@ def test_both_changes_are_listed_whichever_came_first(is_injected_first):
     for observer in (B, C):
         keys = engine.keys(observer, A)
         assert [(keys[key].value, keys[key].certain) for key in ("new", "fresh")] == [("v", False), ("injected", False)]
+
+
+def test_neither_change_is_listed_after_a_reset_without_them():
+    engine = engine_with_two_keys()
+    change(engine, "new", 3, receivers=[C])
+    inject(engine, "fresh", 3)
+    kept = [kv("leader", version=1), kv("other", version=2), kv("last", version=5)]
+    for node in (A, B, C):
+        if node != A:
+            engine.ack(A, node, Section(A, kept, from_version=0, last_gc_version=4))
+        digest = {A: Entry(heartbeat=engine.frame + 2, max_version=5, last_gc_version=4)}
+        digest |= {peer: Entry(heartbeat=engine.frame + 2) for peer in (B, C)}
+        engine.syn(node, B if node == A else A, digest)
+    assert set(engine.keys(C, A)) == {"leader", "other", "last"}
