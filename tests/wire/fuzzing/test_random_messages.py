@@ -204,13 +204,13 @@ def identities(count):
 
 
 def test_most_nodes_of_a_random_delta_are_added_to_the_digest_once():
-    digest = [NodeDigest(**identity) for identity in identities(10)]
-    delta = [NodeOp(**identity) for identity in identities(40)] + [KeyValueOp()] * 9
+    digest = [NodeDigest(**identity) for identity in identities(50)]
+    delta = [NodeOp(**identity) for identity in identities(250)] + [KeyValueOp()] * 9
     random_messages._introduce_nodes(digest, delta, NodeDigest)
 
     names = [entry.node_id for entry in digest]
     assert len(set(names)) == len(names)
-    assert 25 < len(names) < 40
+    assert 50 + 120 < len(names) < 50 + 180  # three in four of the other 200
 
 
 def test_nodes_of_a_random_delta_are_not_added_to_an_empty_digest():

@@ -8,6 +8,7 @@ from scapy.packet import fuzz
 from scapy.volatile import RandNum
 
 from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, UnbuildableError
+from scapy_chitchat.wire.conditions import versioned_fields
 from scapy_chitchat.wire.items import shortcuts
 from tests.support.packets import SYN
 from tests.wire.samples import ACK
@@ -72,6 +73,7 @@ def test_shortcuts_make_no_difference(monkeypatch):
         assert history(seed) == expected, seed
 
 
+@pytest.mark.skipif(bool(versioned_fields(NodeDigest)), reason="items with conditional fields have no shortcuts")
 def test_copying_a_dissected_message_does_not_construct_its_items(monkeypatch):
     message = Chitchat(SYN)
     message.copy()  # the first copy may create the prototype
