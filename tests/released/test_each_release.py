@@ -16,8 +16,8 @@ from tests.released.test_pickles import unpickle, without_new_fields
 from tests.support.exports import read_tables
 from tests.support.released import RELEASED_FOLDER
 
-RELEASES = "1.8.1", "2.0.0"
-FINDINGS = "02-job-runner.rs-104", "allowed-01-Any-sender-can-add-forged-members"
+RELEASES = "1.8.1", "2.0.0", "3.0.0"
+FINDINGS = "*-job-runner.rs-104", "allowed-*-Any-sender-can-add-forged-members"
 PICKLES = [RELEASED_FOLDER / release / "pickles" for release in ("2.0.0", "3.0.0")]
 """Those of 1.8.1 need a migration, which test_pickles.py tests."""
 
@@ -29,12 +29,21 @@ def samples(request):
 
 @pytest.fixture(params=FINDINGS, ids=["with pauses", "without pauses"])
 def folder(request, samples):
-    return samples / "findings" / request.param
+    return finding_folder(samples, request.param)
+
+
+def finding_folder(samples, pattern):
+    (folder,) = (samples / "findings").glob(pattern)
+    return folder
 
 
 def test_cluster_file_loads(samples):
     keys = {"role": "leader", "zone": "Zürich"}
-    generation_id, heartbeat = {"1.8.1": (1799142805028252508, 6), "2.0.0": (1799218124109938848, 4)}[samples.name]
+    generation_id, heartbeat = {
+        "1.8.1": (1799142805028252508, 6),
+        "2.0.0": (1799218124109938848, 4),
+        "3.0.0": (1799458128839043862, 6),
+    }[samples.name]
     alice = Member("alice", "127.0.0.1:7280", generation_id=generation_id, heartbeat=heartbeat, key_values=keys)
     assert Membership.from_json((samples / "cluster.json").read_bytes()) == Membership("demo", [alice])
 
@@ -55,11 +64,11 @@ def test_case_script_builds_the_messages_of_its_finding(folder):
 
 def test_known_file_accepts_the_finding_that_it_lists_and_no_other(samples):
     known = Known.of((samples / "known.txt").read_text("utf-8"))
-    assert [known.has(read_finding(samples / "findings" / name).group) for name in FINDINGS] == [True, False]
+    assert [known.has(read_finding(finding_folder(samples, name)).group) for name in FINDINGS] == [True, False]
 
 
 def test_corpus_loads(samples):
-    sizes = {"1.8.1": [[156], [241]], "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]]}
+    sizes = {"1.8.1": [[156], [241]], "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]], "3.0.0": [[59], [207]]}
     assert [list(map(len, messages)) for messages in Corpus(samples / "corpus").cases] == sizes[samples.name]
 
 
