@@ -80,4 +80,4 @@ def test_state_says_unknown_rather_than_no_nodes_if_a_message_lists_one(tmp_path
 
 def test_state_prints_one_line_for_a_cluster_with_only_an_empty_syn(tmp_path):
     result = state_of_one_message(tmp_path, bytes(Chitchat() / ChitchatSyn(cluster_id="other", digest=[])))
-    assert result.stdout.strip() == "No nodes were found in 1 message from cluster other."
+    assert result.stdout.strip() == 'No nodes were found in 1 message from cluster "other".'

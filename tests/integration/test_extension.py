@@ -33,6 +33,7 @@ observed["explore"] = printed_by(explore, "chitchat")
 
 OBSERVE_EXTENSION = """
 observed["names"] = [name for name in ("Chitchat", "ChitchatAck", "ChitchatSession") if hasattr(__builtins__, name)]
+observed["base classes"] = printed_by(ls, "Layer") + printed_by(ls, "Key")
 observed["ls"] = printed_by(ls, "KeyValue") + printed_by(ls, ChitchatSyn)
 
 import pickle, scapy.contrib.chitchat, scapy_chitchat, scapy_chitchat.wire.layers
@@ -110,6 +111,11 @@ def test_explore_lists_each_public_layer_once(extension):
 def test_ls_finds_the_layers_and_lists_their_fields(extension):
     assert "KeyValueOp : KeyValueOp" in extension["ls"]
     assert "cluster_id : StringField" in extension["ls"]
+
+
+def test_ls_leaves_out_our_base_classes(extension):
+    assert "KeyValueOp" in extension["base classes"]
+    assert not any(name in extension["base classes"] for name in ("HeaderLayer", "BodyLayer", "VersionedKey"))
 
 
 def test_conf_layers_lists_the_extension_among_scapys_modules(extension):

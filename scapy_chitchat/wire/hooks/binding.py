@@ -98,7 +98,9 @@ def _take_our_layers() -> list[type[Packet]]:
     for module in list(layers_by_module):
         if module.startswith("scapy_chitchat."):
             our_layers += layers_by_module.pop(module)
-    return [layer for layer in our_layers if "_name" in vars(layer)]  # those without a name are base classes
+    base_classes = {layer for layer in our_layers if "_name" not in vars(layer)}
+    conf.layers[:] = [layer for layer in conf.layers if layer not in base_classes]  # or ls() would list them
+    return [layer for layer in our_layers if layer not in base_classes]
 
 
 _register_contrib()
