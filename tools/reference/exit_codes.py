@@ -3,8 +3,6 @@
 
 from collections.abc import Iterator
 
-from scapy_chitchat.capture.files.pipes import MAX_READ_AHEAD
-from scapy_chitchat.util.reader_watch import GRACE_SECONDS
 from tools.reference.markdown import check_keys, code, paragraph, table
 from tools.reference.options import commands
 
@@ -101,12 +99,11 @@ def page() -> Iterator[str]:
         `replay` do, it keeps ignoring that signal, so stop it with SIGTERM instead."""
     )
     yield paragraph(
-        f"""If a command has endless input and you pipe its output to a program such as `head`, it stops when that
+        """If a command has endless input and you pipe its output to a program such as `head`, it stops when that
         program exits. A command that only prints exits quietly with 0, unless a capture couldn't be read. One that
         sends messages, gives a verdict or writes files stops as if you had pressed Ctrl-C, unless you set a limit such
-        as `--seconds`. It can't tell in advance whether an input pipe will end, so it keeps working for
-        {GRACE_SECONDS:g} seconds, and then looks for the end in the next {MAX_READ_AHEAD >> 20} MiB. To be sure that a
-        larger capture is read to the end, pass its file name instead of piping it in."""
+        as `--seconds`. A long pipe can be mistaken for endless input, so to be sure that a large capture is read to
+        the end, pass its file name instead."""
     )
     for names, meanings in OWN.items():
         if meanings:

@@ -154,9 +154,8 @@ def _sections_on_results() -> Iterator[str]:
     yield "## What fails a run"
     yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
-        """A panic fails the run even if it can't be reproduced. Crashes that log different reasons, such as a stack
-        overflow and a failed allocation, count as separate findings. If a failure doesn't point to a line in your
-        application, as with a panic in Rust's standard library, you get one finding per key that causes it."""
+        """A panic fails the run even if it can't be reproduced. A failure that doesn't point to a line in your
+        application can give several findings, one for each reason in the log or each key that causes it."""
     )
     yield "## The idle control"
     yield paragraph(
@@ -300,8 +299,7 @@ def _sections_on_setups() -> Iterator[str]:
     yield paragraph(
         """To see whether [corrupt state](#state-checks) spreads from one node to others, start a cluster with
         `--nodes`. Only the first node receives the cases. The others join it through `{seed}`, which stands for the
-        address of a seed node and has nothing to do with the fuzzer's random seed. The other nodes listen on free ports
-        between 10000 and 19999."""
+        address of a seed node and has nothing to do with the fuzzer's random seed."""
     )
     yield CLUSTER_EXAMPLE
     yield "## Coverage-guided fuzzing"

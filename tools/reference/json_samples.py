@@ -65,6 +65,8 @@ def _shorten(value: Any) -> Any:
     """Shorten a JSON value by rounding floats, truncating strings, and keeping one list item per set of keys."""
     if isinstance(value, dict):
         return {key: _shorten(item) for key, item in value.items()}
+    if isinstance(value, list) and all(isinstance(item, int) for item in value):
+        return value  # a range of versions needs both of its ends
     if isinstance(value, list):
         first_by_shape: dict[tuple[str, ...], Any] = {}
         for item in value:

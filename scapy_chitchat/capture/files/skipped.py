@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides which unreadable files in a folder are errors, and briefly tells the user about the ones that are skipped."""
+"""Decides which unreadable files in a folder are errors, and briefly tells the user about the ones that are skipped.
+
+A file is an error if it's named like a capture, or like the other files of a rotation. The exception is ``a.pcap.gz``
+next to a readable ``a.pcap``, because a rotation may be compressing it right now.
+"""
 
 import os
 import re

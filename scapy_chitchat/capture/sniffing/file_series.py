@@ -14,6 +14,8 @@ from scapy_chitchat.util.protected_outputs import check_replaceable
 class FileSeries:
     """One file, or the numbered files of tcpdump's ``-C`` and ``-W``. With ``periods``, each period has a series.
 
+    The names are the same as tcpdump's, except that it adds no digit with ``-W 1``.
+
     ``size``: the bytes per file, or 0 for a single file. ``count``: how many files to keep, or 0 for no limit.
     ``force``: replace files that aren't part of a rotation.
     """

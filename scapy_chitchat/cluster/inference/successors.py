@@ -16,6 +16,9 @@ A node that restarts behind a firewall knows only itself, so partitions.py would
    the old description no longer fits. The split ends, and a new one takes over, which we call its *sequel*.
 
 Letting every successor inherit its side would invent a split whenever a cured node is slow to join.
+
+The price is that we can miss a successor that is still cut off: if the capture is from one host or began after the
+restart, or if the new node has an unrelated name, started much later, keeps exiting or has no seed on another side.
 """
 
 from collections.abc import Mapping, Set

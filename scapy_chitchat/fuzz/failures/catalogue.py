@@ -222,7 +222,7 @@ SLOW = _define(
     title="A few messages cost the node 0.5 s of CPU time or more",
     of_crate=True,
 )
-"""A few messages keep the node busy for half a second or more. During that time, the node cannot answer its peers."""
+"""The node cannot answer its peers during that time."""
 
 SPINS = _define(
     "keeps computing after the last message",
@@ -247,8 +247,7 @@ ANSWERS_SYN_ACK = _define(
     title="The answer to a SynAck of any cluster is more than 500 times as large as the SynAck",
     by_design=True,
 )
-"""An attacker sends a SynAck whose source address is the victim's address, and the node sends a large answer to the
-victim. The attacker doesn't need to know the cluster ID."""
+"""The same attack works with a SynAck, for which the attacker doesn't need to know the cluster ID."""
 
 # --- a crash that a supervisor hides (oracles/generations.py) ---
 
@@ -268,8 +267,7 @@ SPREADS_WRITTEN = _define(
     of_crate=True,
     needs="neighbours",
 )
-"""Forged values for a second node's keys spread through gossip. The second node then replaces its real values with the
-forged values."""
+"""Forged values for a second node's keys reach it through gossip, and replace its real values."""
 
 SPREADS_VERSION = _define(
     "a message to one node puts the version of another far ahead, there too",
@@ -278,8 +276,7 @@ SPREADS_VERSION = _define(
     of_crate=True,
     needs="neighbours",
 )
-"""A forged, very high max_version for a second node spreads through gossip. The second node then adopts the forged
-max_version."""
+"""A second node adopts a forged max_version that has reached it through gossip."""
 
 SPREADS_COLLECTED = _define(
     "a message to one node puts the last_gc_version of another far ahead, there too",
@@ -288,8 +285,7 @@ SPREADS_COLLECTED = _define(
     of_crate=True,
     needs="neighbours",
 )
-"""A forged, very high last_gc_version for a second node spreads through gossip. The second node then adopts the forged
-last_gc_version."""
+"""A second node adopts a forged last_gc_version that has reached it through gossip."""
 
 SPREADS_DROPPED = _define(
     "a message to one node makes another drop its own keys",
