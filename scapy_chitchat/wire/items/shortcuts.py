@@ -33,10 +33,18 @@ adds a slot with a per-packet list or dict, it belongs here."""
 _SLOTS_OF_A_DRAW = ("as_read", "comments", "direction", "guards", "sniffed_on", "time", "trouble", "wirelen")
 """The slots that a draw of a plain item shares with its original."""
 
-# Calling a slot's descriptor directly is faster still than object.__setattr__.
+
+class SparsePacket(Packet):
+    """The base of WirePacket. It only declares the slots that ``blank`` sets, so that we can get their descriptors."""
+
+    __slots__ = ["as_read", "is_pristine"]
+
+
+# Calling a slot's descriptor directly is several times as fast as object.__setattr__.
 _set = object.__setattr__
-_set_fields, _set_payload, _set_explicit, _set_transforms = (
-    getattr(Packet, slot).__set__ for slot in ("fields", "payload", "explicit", "post_transforms")
+_set_fields, _set_payload, _set_explicit, _set_transforms, _set_as_read, _set_is_pristine = (
+    getattr(SparsePacket, slot).__set__
+    for slot in ("fields", "payload", "explicit", "post_transforms", "as_read", "is_pristine")
 )
 
 
@@ -47,8 +55,8 @@ def blank[Layer: WirePacket](cls: type[Layer], values: dict[str, Any]) -> Layer:
     _set_payload(pkt, NO_PAYLOAD)
     _set_explicit(pkt, 1)
     _set_transforms(pkt, [])  # every build reads this
-    _set(pkt, "as_read", _EMPTY_AS_READ)
-    _set(pkt, "is_pristine", True)
+    _set_as_read(pkt, _EMPTY_AS_READ)
+    _set_is_pristine(pkt, True)
     return pkt
 
 

@@ -22,10 +22,10 @@ from scapy_chitchat.wire.items.nesting import NO_PAYLOAD, wire_underlayer
 from scapy_chitchat.wire.packet import building, cloning, computed_fields, displaying, dissecting, pickled_state
 
 
-class WirePacket(Packet):
+class WirePacket(shortcuts.SparsePacket):
     """The base of all chitchat layers. Its bytes are always built from its current values, also after a dissection."""
 
-    __slots__ = ["as_read", "captured_headers", "guards", "home_list", "is_pristine", "read_context", "trouble"]
+    __slots__ = ["captured_headers", "guards", "home_list", "read_context", "trouble"]
 
     # --- declared by each layer ---
 
