@@ -148,6 +148,8 @@ class WirePacket(shortcuts.SparsePacket):
             field = self.fieldtype.get(attr)
             if field is not None and measured_by(inner(field)):
                 return computed_fields.computed_value(self, field)
+            if field is not None and self.is_pristine:
+                return field.default  # Scapy's lookup would give the item its own copy of all the defaults
 
         value = super().getfieldval(attr)
         if value is None:
@@ -201,7 +203,7 @@ class WirePacket(shortcuts.SparsePacket):
                 return False
         return bool(self.payload == other.payload)
 
-    __hash__ = None  # packets are mutable, and unhashable in Scapy too
+    __hash__ = None  # type: ignore[assignment]  # packets are mutable, and unhashable in Scapy too
 
     # --- dissecting ---
 
