@@ -99,3 +99,8 @@ def stays_here(address: str, own: str = "") -> bool:
     if ip.is_loopback:
         return True
     return address == own and not ip.is_unspecified and is_here((str(ip), 0))
+
+
+def socket_address(address: Address | str, default_port: int) -> Address:
+    """Return HOST:PORT as a tuple, or a tuple as it is. The host may be any machine."""
+    return address_of(address, default_port, allow_remote=True) if isinstance(address, str) else address

@@ -13,6 +13,9 @@ from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZ
 from scapy_chitchat.capture.headers.link_types import ip_offset
 from scapy_chitchat.net.packets import Endpoints, checksum, ip_packets
 
+BROADCAST = b"\xff" * 6
+_ETHER_TYPE_IPV4 = 0x0800
+_ETHER_TYPE_IPV6 = 0x86DD
 _MACS_SIZE = 12
 _TAG_SIZE = 4
 _MIN_MTU = 68  # RFC 791
@@ -35,22 +38,32 @@ def with_ip_header(datagram: Datagram) -> Datagram:
     return datagram._replace(frames=(frame._replace(data=header, length=fragment_size),))
 
 
-def macs_and_tags(link: bytes) -> bytes:
-    """Return the start of a captured Ethernet header, up to the end of its VLAN tags."""
+def kept_macs_and_tags(datagram: Datagram, link: bytes) -> bytes:
+    """Return the MAC addresses and VLAN tags of a captured Ethernet header, or no bytes if the recipient is unknown."""
+    if datagram.tunnel or not any(link[:6]):  # a loopback capture only has zeros
+        return b""
     end = _MACS_SIZE
     while u16(link, end) in VLAN_ETHERTYPES:
         end += _TAG_SIZE
     return link[:end]
 
 
-def tag_overhead(header: bytes) -> int:
+def ether_type_of(ends: Endpoints) -> int:
+    """Return the EtherType of a packet between these addresses."""
+    return _ETHER_TYPE_IPV6 if ":" in ends.source else _ETHER_TYPE_IPV4
+
+
+def _tag_overhead(header: bytes) -> int:
     """Return how much of the MTU a header's VLAN tags use up. Linux only allows extra room for an outer 802.1Q tag."""
     tags = header[_MACS_SIZE:-2]
     return len(tags) - _TAG_SIZE if tags.startswith(b"\x81\x00") else len(tags)
 
 
-def packets_like(datagram: Datagram, ends: Endpoints, data: bytes, ident: int, mtu: int) -> Iterator[bytes]:
+def packets_like(
+    datagram: Datagram, ends: Endpoints, data: bytes, ident: int, mtu: int, link_header: bytes
+) -> Iterator[bytes]:
     """Do what ``ip_packets`` does, but with the fields and fragment size of a datagram from ``with_ip_header``."""
+    mtu -= _tag_overhead(link_header)
     if not datagram.frames:
         return ip_packets(ends, data, ident, mtu)
     (captured,) = datagram.frames

@@ -21,9 +21,9 @@ from scapy_chitchat.records.classes import KeyValueOp, Message, NodeDigest
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, keys_of, sections
 from scapy_chitchat.records.skimming import SkimOutcome, skim_streams
-from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.player import ReplayStoppedError
+from scapy_chitchat.replay.to_node import ToNode
 from scapy_chitchat.wire.encoding.headers import type_of
 from scapy_chitchat.wire.protocol import DeletionStatus
 

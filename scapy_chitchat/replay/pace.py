@@ -8,6 +8,10 @@ from scapy_chitchat.util.arguments import check_number
 SLOWEST = 0.001
 """The lowest speed or rate that a user may ask for."""
 
+LONGEST_SLEEP = 0.5
+"""The longest single sleep, in seconds. A Ctrl-C that arrives just before a system call is only noticed after it, and a
+capture may ask for a pause of centuries, which no system call accepts."""
+
 
 @dataclass(frozen=True)
 class Pace:

@@ -7,7 +7,7 @@ import pytest
 
 from scapy_chitchat import read_messages, replay_captures
 from scapy_chitchat.capture import CaptureSet
-from scapy_chitchat.replay import channels, player
+from scapy_chitchat.replay import player, to_interface, to_node
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.releases import NEWEST
 from tests.support.replaying import FreshNode, mock_node, write_captured, write_messages
@@ -82,6 +82,6 @@ class FakeClock:
 def clock(monkeypatch):
     """Run ``play`` and the channels on a FakeClock."""
     clock = FakeClock()
-    monkeypatch.setattr(channels, "time", clock)
-    monkeypatch.setattr(player, "time", clock)
+    for module in (to_node, to_interface, player):
+        monkeypatch.setattr(module, "time", clock)
     return clock

@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.records.classes import SynAck
-from scapy_chitchat.replay import Tally, ToNode, channels
+from scapy_chitchat.replay import Tally, ToNode, to_node
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.releases import NEWEST
 from tests.support.replaying import THREE_NODES_CLUSTER_ID, mock_node
@@ -45,7 +45,7 @@ def test_datagram_from_a_stranger_is_not_an_answer(has_same_port):
 @needs_linux("a second loopback address")
 def test_answers_are_counted_if_the_node_stalls_when_it_is_first_asked_for_its_address(udp_receiver, monkeypatch):
     other_address = "127.0.0.2", udp_receiver.port
-    monkeypatch.setattr(channels, "answering_address", Mock(side_effect=[None, other_address]))
+    monkeypatch.setattr(to_node, "answering_address", Mock(side_effect=[None, other_address]))
     channel = ToNode(("127.0.0.1", udp_receiver.port), Tally())
     channel.tally.sent["Syn"] = 3
     with socket.socket(type=socket.SOCK_DGRAM) as node:

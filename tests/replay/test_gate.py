@@ -18,9 +18,8 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.codec import item_bytes
 from scapy_chitchat.replay import Rewriting, gate, remote_addresses
-from scapy_chitchat.replay.channels import endpoints
 from scapy_chitchat.replay.gate import NAMES_ELSEWHERE, REMOTE_VALUES, UNREAD_BLOCK, UNREADABLE, Gate, Saving, Sending
-from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriter, with_loopback
+from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriter, endpoints, with_loopback
 from scapy_chitchat.wire.encoding.stream import compress_block
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 from tests.support import PCAPS

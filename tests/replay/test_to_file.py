@@ -7,7 +7,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.replay import Messages, Rewriting, ToFile, play
-from scapy_chitchat.replay.channels import endpoints
+from scapy_chitchat.replay.rewrite import endpoints
 from tests.replay.outgoing import DESTINATION_PORT, SOURCE_PORT, outgoing
 from tests.support.commands import output_of
 from tests.support.packets import SYN, syn_bytes

@@ -13,8 +13,14 @@ import pytest
 from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.interfaces import BARE_HARDWARE, ETHERNET_HARDWARE, LOOPBACK_HARDWARE
 from scapy_chitchat.net.queues import Queue
-from scapy_chitchat.replay import Rewriting, ToInterface, channels
-from scapy_chitchat.replay.channels import ECHO_NANOSECONDS, ECHO_SLACK, LONGEST_SLEEP, guard_of_listeners, is_loopback
+from scapy_chitchat.replay import Rewriting, ToInterface, to_interface
+from scapy_chitchat.replay.to_interface import (
+    ECHO_NANOSECONDS,
+    ECHO_SLACK,
+    LONGEST_SLEEP,
+    guard_of_listeners,
+    is_loopback,
+)
 from tests.replay.outgoing import outgoing
 from tests.support.packets import SYN
 
@@ -31,7 +37,7 @@ def sockets(monkeypatch):
     sockets = SimpleNamespace(frames=Mock(), packets=Mock())
     socket_module = Mock()
     socket_module.socket.side_effect = [sockets.frames, sockets.packets]
-    monkeypatch.setattr(channels, "socket", socket_module)
+    monkeypatch.setattr(to_interface, "socket", socket_module)
     return sockets
 
 
@@ -150,7 +156,7 @@ def test_is_echo_is_true_only_right_after_the_same_packet_was_sent(open_channel,
 
 
 def test_is_echo_forgets_the_older_half_of_the_packets_at_max_remembered(open_channel, clock, monkeypatch):
-    monkeypatch.setattr(channels, "MAX_REMEMBERED", 4)
+    monkeypatch.setattr(to_interface, "MAX_REMEMBERED", 4)
     channel = open_channel()
     messages = []
     for data in (b"1", b"2", b"3", b"4", b"5"):
@@ -172,8 +178,8 @@ def test_is_echo_forgets_the_older_half_of_the_packets_at_max_remembered(open_ch
 )
 def test_guard_of_listeners_checks_the_cluster_only_if_something_is_listening(monkeypatch, queue, expected_clusters):
     cluster_guard = SimpleNamespace(allows=lambda cluster_id: cluster_id == "own")
-    monkeypatch.setattr(channels, "ClusterGuard", lambda *_, **__: cluster_guard)
-    monkeypatch.setattr(channels, "queue_at", lambda _: queue)
+    monkeypatch.setattr(to_interface, "ClusterGuard", lambda *_, **__: cluster_guard)
+    monkeypatch.setattr(to_interface, "queue_at", lambda _: queue)
     allows = guard_of_listeners(Rewriting())
     datagram = outgoing(SYN).datagram
     assert [cluster_id for cluster_id in ("own", "other") if allows(datagram, cluster_id)] == expected_clusters

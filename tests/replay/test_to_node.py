@@ -16,9 +16,9 @@ from scapy_chitchat.net.queues import Queue
 from scapy_chitchat.net.udp import BUFFER_SIZE
 from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
-from scapy_chitchat.replay import Choice, Tally, ToNode, channels
-from scapy_chitchat.replay.channels import BUFFER_BUDGET, DATAGRAM_OVERHEAD, STUCK_SECONDS
+from scapy_chitchat.replay import Choice, Tally, ToNode, to_node
 from scapy_chitchat.replay.runs import NodeReplay
+from scapy_chitchat.replay.to_node import BUFFER_BUDGET, DATAGRAM_OVERHEAD, STUCK_SECONDS
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.replay.outgoing import outgoing, plan_for
 from tests.support.captures import THREE_NODES_PCAP
@@ -63,12 +63,12 @@ def sock(monkeypatch, clock):
         return True
 
     sock = FakeSocket(clock)
-    monkeypatch.setattr(channels, "connected_to", lambda _: sock)
-    monkeypatch.setattr(channels, "listener_beside", lambda _: None)
-    monkeypatch.setattr(channels, "wait_until_ready", wait_until_ready)
+    monkeypatch.setattr(to_node, "connected_to", lambda _: sock)
+    monkeypatch.setattr(to_node, "listener_beside", lambda _: None)
+    monkeypatch.setattr(to_node, "wait_until_ready", wait_until_ready)
     # These intervals add up without rounding errors, so that tests can compare times exactly.
-    monkeypatch.setattr(channels, "POLL_SECONDS", 0.25)
-    monkeypatch.setattr(channels, "QUIET_SECONDS", 1)
+    monkeypatch.setattr(to_node, "POLL_SECONDS", 0.25)
+    monkeypatch.setattr(to_node, "QUIET_SECONDS", 1)
     return sock
 
 
@@ -76,7 +76,7 @@ def sock(monkeypatch, clock):
 def queue_at(monkeypatch):
     """The kernel's report on the node's receive buffer. By default there is none, as for a remote node."""
     queue_at = Mock(return_value=None)
-    monkeypatch.setattr(channels, "queue_at", queue_at)
+    monkeypatch.setattr(to_node, "queue_at", queue_at)
     return queue_at
 
 
