@@ -4,6 +4,7 @@
 import socket
 import time
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from functools import lru_cache
 
 from scapy_chitchat.capture import Datagram
@@ -14,7 +15,7 @@ from scapy_chitchat.net.targets import local_address
 from scapy_chitchat.net.udp import (
     send_with_retries,
 )
-from scapy_chitchat.node.cluster_guard import ClusterGuard, OnAsked
+from scapy_chitchat.node.cluster_guard import Asking, ClusterGuard
 from scapy_chitchat.replay.kept_headers import BROADCAST, ether_type_of, kept_macs_and_tags, packets_like
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.pace import LONGEST_SLEEP
@@ -148,18 +149,18 @@ def is_loopback(interface: str) -> bool:
     return interfaces.hardware(interface) == interfaces.LOOPBACK_HARDWARE
 
 
-def guard_of_listeners(rewriting: Rewriting, on_asked: OnAsked | None = None) -> Callable[[Datagram, str | None], bool]:
+def guard_of_listeners(rewriting: Rewriting, asking: Asking = nullcontext) -> Callable[[Datagram, str | None], bool]:
     """Return the ``allows`` callback of ``Messages`` for a replay to an interface.
 
     Injected packets may reach a node on this machine. If one listens at a packet's destination, we check its cluster.
-    See ``ClusterGuard`` for ``on_asked``.
+    See ``ClusterGuard`` for ``asking``.
     """
 
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:
         address = local_address(*rewriting.endpoint(ip, port))
         if address and queue_at(address):
-            return ClusterGuard(address, rewriting.cluster_id, on_asked=on_asked)
+            return ClusterGuard(address, rewriting.cluster_id, asking=asking)
         return None
 
     def allows(datagram: Datagram, cluster_id: str | None) -> bool:

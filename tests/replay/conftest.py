@@ -7,6 +7,7 @@ import pytest
 
 from scapy_chitchat import read_messages, replay_captures
 from scapy_chitchat.capture import CaptureSet
+from scapy_chitchat.replay import clock as replay_clock
 from scapy_chitchat.replay import player, to_interface, to_node
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.releases import NEWEST
@@ -82,6 +83,6 @@ class FakeClock:
 def clock(monkeypatch):
     """Run ``play`` and the channels on a FakeClock."""
     clock = FakeClock()
-    for module in (to_node, to_interface, player):
+    for module in (to_node, to_interface, player, replay_clock):
         monkeypatch.setattr(module, "time", clock)
     return clock

@@ -11,6 +11,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.replay import Messages, Pace, Rewriting, Tally, ToNode, play
 from scapy_chitchat.replay import messages as messages_module
+from scapy_chitchat.replay.clock import ReplayClock
 from scapy_chitchat.replay.messages import MessageStream
 from scapy_chitchat.replay.selection import ECHO
 from tests.replay.outgoing import plan_for
@@ -140,7 +141,9 @@ def replay_with_echo(tmp_path):
     """Replay a Syn and an Ack through a channel that recognizes the Syn as its own, and return the tally."""
     plan = plan_for(write_messages(tmp_path, [member_syn(), EMPTY_ACK]))
     channel = Mock(ToNode, is_echo=lambda datagram: datagram.data == encode(member_syn()))
-    messages = MessageStream(plan, Tally(), destination=None, is_echo=channel.is_echo)
+    messages = MessageStream(
+        plan, Tally(), ReplayClock(plan.captures.deadline), destination=None, is_echo=channel.is_echo
+    )
     return play(messages, channel, seconds=TIMEOUT)
 
 
