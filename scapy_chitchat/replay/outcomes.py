@@ -91,7 +91,12 @@ class OutcomeChannel:
     """Passes one message at a time to a node's channel, and reports what the node did with it."""
 
     def __init__(
-        self, channel: ToNode, guard: ClusterGuard, plan: ReplayPlan, report: Callable[[MessageOutcome], None]
+        self,
+        channel: ToNode,
+        answers: list[CapturedMessage],
+        guard: ClusterGuard,
+        plan: ReplayPlan,
+        report: Callable[[MessageOutcome], None],
     ) -> None:
         self._channel = channel
         self._guard = guard
@@ -100,8 +105,7 @@ class OutcomeChannel:
         self._node = f"the node at {join_address(*guard.address[:2])}"
         self._view = NodeView(guard.address)
         self._has_waited = False
-        self._answers: list[CapturedMessage] = []
-        channel.on_answer = self._answers.append
+        self._answers = answers  # the channel appends to this list
         files = plan.captures.files
         self._frame_names = FrameNames(files) if len(files) > 1 else None
 

@@ -77,6 +77,8 @@ class ToNode:
         on_answer: Callable[[CapturedMessage], None] | None = None,
         *,
         window: bool = False,
+        _on_refusal: Callable[[], None] | None = None,
+        _on_first_answer: Callable[[bytes], None] = lambda _: None,
     ) -> None:
         self.socket = connected_to(socket_address(address, UDP_PORTS[0]))
         self.socket.setblocking(False)
@@ -93,10 +95,9 @@ class ToNode:
         before = self._queue()
         self._dropped_before = before.dropped if before else 0
         self.tally = tally
-        self.on_answer = on_answer
-        self.on_first_refusal: Callable[[], None] = lambda: None
-        self.on_first_answer: Callable[[bytes], None] = lambda _: None
-        """Called with the first answer of each type."""
+        self._on_refusal = _on_refusal or tally.count_refusal
+        self._on_answer = on_answer
+        self._on_first_answer = _on_first_answer  # gets the first answer of each type
         self._sent = 0
         self._pending: deque[tuple[int, int]] = deque()  # the capture and frame of each unanswered request
         self._own_address = self.socket.getsockname()[:2]
@@ -121,7 +122,7 @@ class ToNode:
                 requests.send(self.socket, message.data)
                 break
             except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
-                self.count_refusal()
+                self._on_refusal()
         self._sent += 1
         if is_request and len(self._pending) < _MAX_PENDING:
             self._pending.append((message.datagram.capture, message.datagram.frame))
@@ -129,12 +130,6 @@ class ToNode:
             self.tally.answered_syn = message.data
         if self._sent % _READ_ANSWERS_EVERY == 0:
             self._read_answers()
-
-    def count_refusal(self) -> None:
-        """Count a report from the node's machine that nothing is listening on its port."""
-        self.tally.nobody += 1
-        if self.tally.nobody == 1:
-            self.on_first_refusal()
 
     def _queue(self) -> Queue | None:
         """Return how full the node's socket is; None if that is unknown, as for a node on another machine."""
@@ -200,7 +195,7 @@ class ToNode:
             except BlockingIOError:
                 break
             except ConnectionRefusedError:
-                self.count_refusal()
+                self._on_refusal()
                 continue
             self._count_answer(data, self._address)
         self.tally.dropped_answers = dropped_on_arrival(self.socket)
@@ -236,12 +231,12 @@ class ToNode:
         self.tally.count_answer(data)
         kind = kind_of(data)
         if self.tally.answers[kind] == 1:
-            self.on_first_answer(data)
+            self._on_first_answer(data)
         self._largest_answer = max(self._largest_answer, len(data))
         if self._pending and kind in ("SynAck", "Ack", "BadCluster"):
             self.tally.last_answered = self._pending.popleft()  # answers have no IDs, but a node sends them in order
-        if self.on_answer:
-            self.on_answer(self._as_captured(data, sender))
+        if self._on_answer:
+            self._on_answer(self._as_captured(data, sender))
 
     def _as_captured(self, answer: bytes, sender: Address) -> CapturedMessage:
         """Wrap the node's latest answer as if we had just captured it."""

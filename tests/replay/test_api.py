@@ -30,7 +30,9 @@ INVALID_ARGUMENTS = {
 
 @pytest.fixture
 def nothing_may_be_sent(monkeypatch):
-    monkeypatch.setattr("scapy_chitchat.replay.api.NodeReplay", lambda *_, **__: pytest.fail("the replay has started"))
+    monkeypatch.setattr(
+        "scapy_chitchat.replay.api.replay_to_node", lambda *_, **__: pytest.fail("the replay has started")
+    )
 
 
 @pytest.mark.usefixtures("nothing_may_be_sent")

@@ -17,7 +17,7 @@ from scapy_chitchat.net.udp import BUFFER_SIZE
 from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.replay import Choice, Tally, ToNode, to_node
-from scapy_chitchat.replay.runs import NodeReplay
+from scapy_chitchat.replay.runs import replay_to_node
 from scapy_chitchat.replay.to_node import BUFFER_BUDGET, DATAGRAM_OVERHEAD, STUCK_SECONDS
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.replay.outgoing import outgoing, plan_for
@@ -147,7 +147,7 @@ def test_first_message_is_sent_at_once_even_if_it_exceeds_the_window(sock, queue
 def test_node_replay_uses_the_window_only_with_asap(queue_at, clock, window, asap, expected_wait):
     queue_at.return_value = FULL
     plan = plan_for(THREE_NODES_PCAP, asap=asap)
-    send_datagrams(NodeReplay(plan, NODE_ADDRESS, verify=False, window=window).channel, count=2)
+    send_datagrams(replay_to_node(plan, NODE_ADDRESS, verify=False, window=window).channel, count=2)
     assert clock.now == expected_wait
 
 
@@ -235,7 +235,7 @@ def test_closed_port_is_reported_once_and_at_once_without_blaming_the_cluster_id
     sock.send.side_effect = cycle([None, ConnectionRefusedError])
     plan = replace(plan_for(short_capture), choice=Choice(types=frozenset(types)))
     sends_before_warning = []
-    replay = NodeReplay(
+    replay = replay_to_node(
         plan, NODE_ADDRESS, verify=False, warn=lambda _: sends_before_warning.append(sock.send.call_count)
     )
 

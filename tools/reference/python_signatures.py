@@ -61,6 +61,9 @@ def function_signature(title: str, function: Any) -> str:
     (definition,) = ast.parse(dedent(inspect.getsource(function))).body
     arguments = definition.args
     arguments.args = [argument for argument in arguments.args if argument.arg not in ("self", "cls")]
+    for index in reversed(range(len(arguments.kwonlyargs))):
+        if arguments.kwonlyargs[index].arg.startswith("_"):  # only the package itself passes these
+            del arguments.kwonlyargs[index], arguments.kw_defaults[index]
     required = arguments.args[: len(arguments.args) - len(arguments.defaults)]
     for argument in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
         annotation = ast.unparse(argument.annotation)
