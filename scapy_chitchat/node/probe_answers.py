@@ -186,13 +186,14 @@ class CollectedAnswers:
         return self._members.setdefault(id_of(part), _KnownMember(id_of(part)))
 
     def mark_stuck_member(self, message: SynAck | Ack) -> bool:
-        """Mark a member as stuck if an answer shows that its next key-value is too large. Return True if so."""
+        """Mark a member as stuck if an answer shows that its next key-value is too large. Return True if that's new."""
         # Such an answer starts with an empty section, even though the whole datagram was still available.
         first = next(iter(sections(message.delta)), None)
         if first is None or first.changes or self._get_or_add(first.node).is_ahead_of(first.node):
             return False
-        self._get_or_add(first.node).stuck = True
-        return True
+        known = self._get_or_add(first.node)
+        was_stuck, known.stuck = known.stuck, True
+        return not was_stuck
 
     def skip_stuck_members(self) -> set[ChitchatId]:
         """Give up on the missing changes of the stuck members, so that we get later ones. Return those members."""
@@ -200,6 +201,10 @@ class CollectedAnswers:
         for known in stuck:
             known.told_up_to, known.stuck = known.max_version, False
         return {known.identity for known in stuck}
+
+    def forget_members(self) -> None:
+        """Make the next request list no member, and so ask for everything."""
+        self._members = {}
 
     def forget_keys(self, members: Iterable[ChitchatId]) -> None:
         """Make the next request ask for all the keys of these members."""

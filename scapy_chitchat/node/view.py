@@ -1,21 +1,36 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Keeps a copy of a node's members and keys up to date, by probing it again and again for what's new.
 
-A node handles datagrams in order. So once it has answered an update, it has also dealt with everything that we sent it
-before, and has sent its answers to that.
+The view has its own socket, and datagrams only stay in order within one pair of sockets. So an update may overtake a
+message that was sent from another socket. To know that the node has dealt with it, follow it with a ``marker``.
 """
 
+import time
 from collections.abc import Iterable, Mapping
-from itertools import cycle, islice
+from typing import NamedTuple
 
 from scapy_chitchat.net.udp import Address, Line
-from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES, answering_address, other_than
+from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES, other_than
 from scapy_chitchat.node.probe import Probe, ProbeError
 from scapy_chitchat.node.probe_answers import CollectedAnswers
-from scapy_chitchat.node.requests import USUAL_VERSIONS, VERSIONS, ask, syn
+from scapy_chitchat.node.requests import USUAL_VERSIONS, VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.wire.encoding.headers import type_of
+from scapy_chitchat.wire.encoding.headers import type_of, version_of
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
+
+_CURRENT_SECONDS = 0.005
+"""A view that is older than this may be missing something that a peer has delivered."""
+
+_LISTING_SECONDS = 2.0
+"""A view that is older than this may have members that the node has forgotten, which a 0.9 node would add again."""
+
+
+class Marker(NamedTuple):
+    """A request that changes nothing on the node."""
+
+    data: bytes
+    answer_type: MessageType
 
 
 class NodeGoneError(Exception):
@@ -31,9 +46,14 @@ class NodeView:
         """The addresses from which we have asked."""
         self.partly_known: set[ChitchatId] = set()
         """The members that have had a value which the node can't send, so that ``keys_of`` may be missing some."""
-        self.ever_listed: set[ChitchatId] = set()
-        """The members of all digests so far. A node stops listing a dead member long before it forgets it."""
+        self.ever_known: set[ChitchatId] = set()
+        """The members that the node has had. It stops listing a dead member long before it forgets it."""
+        self.answers_from: Address | None = None
+        """Where the node's answers come from. That needn't be ``address`` if it listens on all addresses."""
         self._address = address
+        self._version: int = VERSIONS[0]
+        """The protocol version that the node last answered."""
+        self._updated_at = 0.0
         self._collected = CollectedAnswers()
         self._probe: Probe | None = None
         self._possible_identities: set[ChitchatId] = set()
@@ -51,13 +71,28 @@ class NodeView:
 
     def follow(self, cluster_id: str) -> None:
         """Fetch everything from the node. Raises ProbeError or NodeGoneError."""
-        answers_from = answering_address(self._address, cluster_id)
-        self._probe = Probe(self._address, cluster_id, USUAL_VERSIONS, TIMEOUT, TRIES, answers_from)
+        self._probe = Probe(self._address, cluster_id, USUAL_VERSIONS, TIMEOUT, TRIES, self.answers_from)
         self._collected = self._probe.collected
         self.is_following = True
         self._fetch()
         self._possible_identities = set(self.members)
         self.partly_known = self._collected.skip_stuck_members()
+
+    @property
+    def is_current(self) -> bool:
+        """True if the last update has only just ended."""
+        return time.monotonic() - self._updated_at < _CURRENT_SECONDS
+
+    def marker(self, message: bytes) -> Marker:
+        """Return a request to send after ``message``. The answers to the two always have different types."""
+        # With the probe's digest, the node only sends what's new.
+        marker = self._marker(message, self._collected.digest())
+        return marker if len(marker.data) <= MAX_DATAGRAM else self._marker(message, ())
+
+    def _marker(self, message: bytes, digest: Iterable[NodeDigest]) -> Marker:
+        if self._probe and type_of(message) is MessageType.SynAck:
+            return Marker(syn(self._version, self._probe.cluster_id, digest), MessageType.SynAck)
+        return Marker(empty_syn_ack(self._version, digest), MessageType.Ack)
 
     def update(self, may_be_reset: Iterable[ChitchatId] = ()) -> set[ChitchatId]:
         """Fetch what's new, and return the members with new keys that the node can't send because they're too large.
@@ -65,7 +100,7 @@ class NodeView:
         Raises NodeGoneError, or ProbeError if the node still answers but we can't find out what it holds.
         """
         before = self.members
-        self.ever_listed.update(before)
+        self.ever_known.update(before)
         self._fetch()
         if not self.is_following:
             return set()
@@ -85,14 +120,20 @@ class NodeView:
         return self.members[member].last_gc_version > before[member].last_gc_version
 
     def require_answer(self) -> None:
-        """Wait for the node to answer a Syn whose answer is always small. Raises NodeGoneError if it doesn't."""
-        cluster_id = other_than(self._probe.cluster_id if self._probe else "")
-        for tries, version in enumerate(islice(cycle(VERSIONS), TRIES + len(VERSIONS))):
+        """Wait for the node to answer anything. Raises NodeGoneError if it doesn't."""
+        versions = [self._version] * 2 + [version for version in VERSIONS if version != self._version]
+        # An Ack can be too large to send, and a BadCluster can't. But a node logs each Syn from another cluster, and
+        # a capture would show that cluster, so those come last.
+        other_cluster = other_than(self._probe.cluster_id if self._probe else "")
+        questions = [*map(empty_syn_ack, versions), *(syn(version, other_cluster) for version in versions)]
+        for tries, question in enumerate(questions):
             try:
-                answer = ask(self._line, syn(version, cluster_id), TIMEOUT, lambda data, _sender: type_of(data))
+                answer = ask(self._line, question, TIMEOUT, _if_message)
             except ConnectionRefusedError:
                 break
             if answer is not None:
+                data, self.answers_from = answer
+                self._version = version_of(data)
                 if tries:
                     self._replace_line()
                 return
@@ -112,8 +153,12 @@ class NodeView:
 
     def _refresh(self, probe: Probe) -> str:
         """Return why the result is incomplete, or an empty string."""
+        if time.monotonic() - self._updated_at > _LISTING_SECONDS:
+            self._collected.forget_members()
         timeouts = probe.timeouts
         trouble = probe.refresh(self._line)
+        if not trouble:
+            self._version, self._updated_at = probe.version, time.monotonic()
         if probe.timeouts > timeouts:
             self._replace_line()
         return trouble
@@ -144,3 +189,7 @@ class NodeView:
         """Move to another port after a timeout, so that a late answer can't pass for that of a later request."""
         old_line, self._line = self._line, self._open_line()
         old_line.close()
+
+
+def _if_message(data: bytes, sender: Address) -> tuple[bytes, Address] | None:
+    return None if type_of(data) is None else (data, sender)

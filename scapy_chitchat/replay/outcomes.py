@@ -1,36 +1,38 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds out what a node does with each message of a replay, by comparing its state before and after.
+"""Finds out what a node does with each message of a replay. The first outcome that applies is the message's:
 
-The node and its peers change their own keys meanwhile. So a message only gets the credit for the members that it names,
-and for the changes that it carries.
+- ``stopped``: the node no longer answers, has restarted, or can't be probed.
+- ``stored``: the node holds something new that the message carries. changes.py says what counts.
+- ``answered``: the node has sent an answer to it. markers.py says how we tell it from other answers.
+- ``ignored``: none of these has happened.
+
+A message is never sent twice, because that would change what is being tested. So if the path to the node can lose
+datagrams, an outcome that rests on silence is marked as ``incomplete``. We take a path to be lossy if the node is on
+another machine, or has ever left a marker unanswered.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple
+from typing import Literal
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
-from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.capture.frame_names import FrameNames, file_of
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.node.cluster_guard import ClusterGuard
+from scapy_chitchat.net.targets import is_here
+from scapy_chitchat.node.cluster_guard import TIMEOUT, ClusterGuard
 from scapy_chitchat.node.probe import ProbeError
 from scapy_chitchat.node.view import NodeGoneError, NodeView
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import KeyValueOp, Message, NodeDigest
-from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, delta_of, digest_of, keys_of, sections
-from scapy_chitchat.records.skimming import SkimOutcome, skim_streams
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay.changes import Changes, Comparison
+from scapy_chitchat.replay.markers import MarkedChannel
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.player import ReplayStoppedError
-from scapy_chitchat.replay.to_node import ToNode
-from scapy_chitchat.wire.encoding.headers import type_of
-from scapy_chitchat.wire.protocol import DeletionStatus
+from scapy_chitchat.wire.encoding.headers import ANSWERED_BY, type_of
 
-_TOO_LARGE = "the node has stored a value that is too large for it to send"
-_UNREADABLE = "we can't decode one of the message's blocks, but the node might"
-_UNLISTED = "the node no longer lists one of the message's members"
 _NOT_PROBED = "the node can no longer be probed"
+_MAY_BE_LOST = "the network may have lost the message or its answer"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,8 +46,9 @@ class MessageOutcome:
     type: str | None
     """The message's type, or None if its header is invalid."""
     outcome: Literal["stored", "answered", "ignored", "stopped"]
-    """It is "stored" if the message has changed the node's members or keys, "answered" if the node only answered it,
-    and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the replay."""
+    """It is "stored" if the message has changed the node's members, keys or versions, "answered" if the node only
+    answered it, and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the
+    replay."""
     findings: list[Finding]
     """The errors and warnings about the message as it was sent. They give the likely reason if it was ignored."""
     members: list[ChitchatId]
@@ -54,8 +57,11 @@ class MessageOutcome:
     """The changes to keys that the node has stored, including deletions."""
     removed: list[KeyValueOp]
     """The keys that the node has lost because the message reset their member, as it last held them."""
+    versions: list[NodeDigest]
+    """The node's digest entries for the members that the message has reset, or whose ``max_version`` it has set to a
+    version that none of the ``keys`` has. The node refuses such a member's changes up to that version."""
     incomplete: str
-    """If the node may have stored more than these lists show, this says why. Otherwise it is empty."""
+    """If the outcome or the lists may not be the whole truth, this says why. Otherwise it is empty."""
     captured_answer: CapturedMessage | None = field(repr=False, compare=False)
 
     @property
@@ -65,35 +71,12 @@ class MessageOutcome:
         return self.captured_answer.message if self.captured_answer else None
 
 
-class _Contents(NamedTuple):
-    """What a node could find in a message."""
-
-    members: list[ChitchatId]
-    sections: list[Section]
-    is_complete: bool = True
-
-
-@dataclass
-class _Changes:
-    """What we have seen a message do to the node."""
-
-    members: list[ChitchatId] = field(default_factory=list)
-    keys: list[KeyValueOp] = field(default_factory=list)
-    removed: list[KeyValueOp] = field(default_factory=list)
-    has_oversized_value: bool = False
-    incomplete: str = ""
-
-    def __bool__(self) -> bool:
-        return bool(self.members or self.keys or self.removed or self.has_oversized_value)
-
-
 class OutcomeChannel:
     """Passes one message at a time to a node's channel, and reports what the node did with it."""
 
     def __init__(
         self,
-        channel: ToNode,
-        answers: list[CapturedMessage],
+        channel: MarkedChannel,
         guard: ClusterGuard,
         plan: ReplayPlan,
         report: Callable[[MessageOutcome], None],
@@ -105,7 +88,7 @@ class OutcomeChannel:
         self._node = f"the node at {join_address(*guard.address[:2])}"
         self._view = NodeView(guard.address)
         self._has_waited = False
-        self._answers = answers  # the channel appends to this list
+        self._is_lossy = not is_here(guard.address)
         files = plan.captures.files
         self._frame_names = FrameNames(files) if len(files) > 1 else None
 
@@ -129,6 +112,7 @@ class OutcomeChannel:
             raise ReplayStoppedError(
                 f"{self._node} doesn't answer, so nothing was sent: check that it's running at that address"
             ) from None
+        self._channel.expect_answers_from(self._view.answers_from)
         stated = self._plan.rewriting.cluster_id
         if stated is not None and not self._guard.allows(stated):
             raise ReplayStoppedError(f"{self._node} is in another cluster: pass its cluster ID with --cluster-id")
@@ -137,15 +121,20 @@ class OutcomeChannel:
         """Send a message, and report its outcome. Raises ReplayStoppedError if we can't continue."""
         sent = self._as_sent(message)
         self._prepare_view(sent)
-        contents = _contents_of(sent)
-        members_before = self._view.members
-        keys_before = {member: dict(self._view.keys_of(member)) for member in _owners(contents)}
-        self._channel.send(message)
+        comparison = Comparison(self._view, sent)
+        self._channel.send_marked(message, self._view.marker(message.data))
         try:
-            self._observe(sent, contents, members_before, keys_before)
-        except BaseException:
-            self._channel.tally.count_sent(message.kind, message.data)  # ``play`` only does that if we return
-            raise
+            self._await_marker()
+            changes = comparison.changes(self._channel.answer)
+        except NodeGoneError as error:
+            self._conclude(sent, Changes(), has_stopped=True)
+            raise ReplayStoppedError(f"{self._node} {error} after frame {sent.frame}: check its log") from None
+        except ProbeError as error:
+            self._conclude(sent, Changes(incomplete=_NOT_PROBED), has_stopped=True)
+            raise ReplayStoppedError(f"can't probe {self._node} after frame {sent.frame}: {error}") from None
+        if self._is_lossy and self._rests_on_silence(sent, changes):
+            changes.incomplete = _MAY_BE_LOST
+        self._conclude(sent, changes)
 
     def wait(self, seconds: float) -> None:
         """Wait for ``seconds``."""
@@ -168,8 +157,11 @@ class OutcomeChannel:
         if not self._view.is_following:
             self._guard.allows(sent.values().get("cluster_id"))
         try:
+            if self._guard.is_silent:  # without the node's cluster, we couldn't see what a message changes
+                raise NodeGoneError("stopped answering")
             if self._view.is_following:
-                if self._has_waited:  # meanwhile, a peer may have delivered the same changes as the message
+                # Since the last update, a peer may have delivered the same changes as the message.
+                if self._has_waited or not self._view.is_current:
                     self._view.update()
             elif self._guard.cluster_id is not None:
                 self._view.follow(self._guard.cluster_id)
@@ -178,64 +170,26 @@ class OutcomeChannel:
         except ProbeError as error:
             raise ReplayStoppedError(f"can't probe {self._node} before frame {sent.frame}: {error}") from None
         self._has_waited = False
-        self._answers.clear()
 
-    def _observe(
-        self,
-        sent: CapturedMessage,
-        contents: _Contents,
-        members_before: Mapping[ChitchatId, NodeDigest],
-        keys_before: Mapping[ChitchatId, Mapping[str, KeyValueOp]],
-    ) -> None:
-        """Report the outcome of the message that has just been sent."""
-        try:
-            stuck = self._view.update(may_be_reset=keys_before)
-        except NodeGoneError as error:
-            self._conclude(sent, _Changes(), has_stopped=True)
-            raise ReplayStoppedError(f"{self._node} {error} after frame {sent.frame}: check its log") from None
-        except ProbeError as error:
-            self._conclude(sent, _Changes(incomplete=_NOT_PROBED), has_stopped=True)
-            raise ReplayStoppedError(f"can't probe {self._node} after frame {sent.frame}: {error}") from None
+    def _await_marker(self) -> None:
+        """Wait until the node has dealt with the message, or until we give up on the marker. Raises NodeGoneError."""
+        if self._channel.await_marker(TIMEOUT):
+            return
+        self._view.require_answer()
+        if self._channel.await_marker(TIMEOUT):  # the node was only busy
+            return
+        self._is_lossy = True
+        self._channel.change_port()
 
-        new_members = self._view.members.keys() - members_before.keys()
-        changes = _Changes(members=[member for member in contents.members if member in new_members])
-        for section in contents.sections:
-            member = id_of(section.node)
-            changes.keys += _stored_keys(section, keys_before[member], self._view.keys_of(member))
-            if self._has_reset(section, members_before, keys_before[member]):
-                changes.removed += _removed_keys(keys_before[member], self._view.keys_of(member))
-                if member in self._view.partly_known:
-                    changes.incomplete = _TOO_LARGE
-            if member in stuck and keys_of(section.changes):
-                changes.has_oversized_value = True
-                changes.incomplete = _TOO_LARGE
-            if member in self._view.ever_listed and member not in self._view.members:
-                changes.incomplete = _UNLISTED
-        if not contents.is_complete:
-            changes.incomplete = _UNREADABLE
-        self._conclude(sent, changes)
-
-    def _has_reset(
-        self, section: Section, members_before: Mapping[ChitchatId, NodeDigest], keys_before: Mapping[str, KeyValueOp]
-    ) -> bool:
-        """Return True if a section has reset its member."""
-        member = id_of(section.node)
-        if not self._view.has_collected_garbage(member, members_before):
+    def _rests_on_silence(self, sent: CapturedMessage, changes: Changes) -> bool:
+        """Return True if the outcome would be the same had the message, or the answer to it, been lost."""
+        if self._channel.answer:
             return False
-        entry = self._view.members[member]
-        if entry.last_gc_version != section.node.last_gc_version:
-            return False
-        # The node's own garbage collection can reach the same version. But only a reset sets the heartbeat back to 0,
-        # and removes keys that weren't deleted.
-        if entry.heartbeat == 0 or entry.heartbeat < members_before[member].heartbeat:
-            return True
-        removed = _removed_keys(keys_before, self._view.keys_of(member))
-        return not all(DeletionStatus[key.status].is_collectable for key in removed)
+        return not changes or type_of(sent.data) in ANSWERED_BY
 
-    def _conclude(self, sent: CapturedMessage, changes: _Changes, *, has_stopped: bool = False) -> None:
-        """Read the node's answer to a message, and report the outcome."""
-        self._channel.wait(0)
-        answer = self._answers[0] if self._answers else None
+    def _conclude(self, sent: CapturedMessage, changes: Changes, *, has_stopped: bool = False) -> None:
+        """Report the outcome of a message."""
+        answer = self._channel.answer
         outcome: Literal["stored", "answered", "ignored", "stopped"]
         if has_stopped:
             outcome = "stopped"
@@ -256,50 +210,8 @@ class OutcomeChannel:
                 members=changes.members,
                 keys=changes.keys,
                 removed=changes.removed,
+                versions=changes.versions,
                 incomplete=changes.incomplete,
                 captured_answer=answer,
             )
         )
-
-
-def _contents_of(sent: CapturedMessage) -> _Contents:
-    """Return the members and sections of a message, even if only some releases accept it."""
-    decoded = RECENT[sent.data, sent.limit]
-    if decoded.refusal is None:
-        return _contents(digest_of(decoded.message), delta_of(decoded.message))
-    streams = skim_streams(sent.data)
-    if streams is None:  # every node drops it
-        return _Contents([], [])
-    lists: dict[str, Any] = {"digest": (), "delta": ()}
-    lists |= decoded.refusal.read_values  # this has a digest that isn't compressed
-    lists |= {name: stream.items for name, stream in streams.items()}
-    is_complete = all(stream.outcome is not SkimOutcome.UNKNOWN for stream in streams.values())
-    return _contents(lists["digest"], lists["delta"])._replace(is_complete=is_complete)
-
-
-def _contents(digest: Sequence[NodeDigest], delta: Sequence[Any]) -> _Contents:
-    all_sections = sections(delta)
-    named = [*map(id_of, digest), *(id_of(section.node) for section in all_sections)]
-    return _Contents(list(dict.fromkeys(named)), all_sections)
-
-
-def _owners(contents: _Contents) -> Iterator[ChitchatId]:
-    return (id_of(section.node) for section in contents.sections)
-
-
-def _stored_keys(
-    section: Section, before: Mapping[str, KeyValueOp], after: Mapping[str, KeyValueOp]
-) -> list[KeyValueOp]:
-    """Return the changes in a section that the node holds now, and didn't before."""
-    stored = {}
-    for carried in keys_of(section.changes):
-        held = after.get(carried.key)
-        if held is None or held == before.get(carried.key):
-            continue
-        if (held.value, held.version, held.status) == (carried.value, carried.version, carried.status):
-            stored[held.key] = held
-    return list(stored.values())
-
-
-def _removed_keys(before: Mapping[str, KeyValueOp], after: Mapping[str, KeyValueOp]) -> list[KeyValueOp]:
-    return [before[key] for key in sorted(before.keys() - after.keys())]

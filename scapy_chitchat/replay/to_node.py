@@ -29,6 +29,7 @@ from scapy_chitchat.replay.node_status import cluster_id_in
 from scapy_chitchat.replay.pace import LONGEST_SLEEP
 from scapy_chitchat.replay.tally import Tally, kind_of
 from scapy_chitchat.util.waiting import wait_until_ready
+from scapy_chitchat.wire.encoding.headers import version_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS
 
 BUFFER_BUDGET = 128 * 1024
@@ -80,11 +81,8 @@ class ToNode:
         _on_refusal: Callable[[], None] | None = None,
         _on_first_answer: Callable[[bytes], None] = lambda _: None,
     ) -> None:
-        self.socket = connected_to(socket_address(address, UDP_PORTS[0]))
-        self.socket.setblocking(False)
-        # A node that listens on all addresses may answer from a different one, which a connected socket doesn't hear.
-        self._listener = listener_beside(self.socket)
-        self._descriptors = [opened.fileno() for opened in (self.socket, self._listener) if opened]
+        self._own_addresses: set[Address] = set()
+        self._open(socket_address(address, UDP_PORTS[0]))
         self._answering_address: Address | None = None
         self._unconfirmed: list[tuple[bytes, Address]] = []  # one datagram for each failed attempt to find that address
         self._window = window
@@ -98,17 +96,26 @@ class ToNode:
         self._on_refusal = _on_refusal or tally.count_refusal
         self._on_answer = on_answer
         self._on_first_answer = _on_first_answer  # gets the first answer of each type
-        self._sent = 0
+        self.sent = 0
+        """How many messages have gone out, including one whose ``send`` was interrupted."""
+        self.last_message: Outgoing | None = None
         self._pending: deque[tuple[int, int]] = deque()  # the capture and frame of each unanswered request
-        self._own_address = self.socket.getsockname()[:2]
         self._own_buffer = self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
         self._largest_answer = 0
         self._room_for_answers = self._own_buffer // _buffer_space(MAX_DATAGRAM)  # until we know their size
 
+    def _open(self, address: Address) -> None:
+        self.socket = connected_to(address)
+        self.socket.setblocking(False)
+        # A node that listens on all addresses may answer from a different one, which a connected socket doesn't hear.
+        self._listener = listener_beside(self.socket)
+        self._descriptors = [opened.fileno() for opened in (self.socket, self._listener) if opened]
+        self._own_addresses.add(self.socket.getsockname()[:2])
+
     def is_echo(self, datagram: Datagram) -> bool:
         """Return True if a captured datagram is from or to this channel's socket."""
         ends = (datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)
-        return self._own_address in ends
+        return not self._own_addresses.isdisjoint(ends)
 
     def send(self, message: Outgoing) -> None:
         """Send one message to the node, as one datagram."""
@@ -117,19 +124,29 @@ class ToNode:
             self._reserve_room_for_answer()
         if self._may_wait():
             self._wait_for_room(_buffer_space(len(message.data)))
-        while True:
-            try:
-                requests.send(self.socket, message.data)
-                break
-            except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
-                self._on_refusal()
-        self._sent += 1
+        # Count it first, because a Ctrl-C is usually only noticed once the system call is over.
+        self.sent, self.last_message = self.sent + 1, message
+        try:
+            self._transmit(message.data)
+        except OSError:
+            self.sent -= 1
+            raise
+        if is_request and version_of(message.data):
+            self.tally.newer_requests += 1
         if is_request and len(self._pending) < _MAX_PENDING:
             self._pending.append((message.datagram.capture, message.datagram.frame))
         if message.kind == "Syn" and not self.tally.first_syn_ack:
             self.tally.answered_syn = message.data
-        if self._sent % _READ_ANSWERS_EVERY == 0:
+        if self.sent % _READ_ANSWERS_EVERY == 0:
             self._read_answers()
+
+    def _transmit(self, data: bytes) -> None:
+        while True:
+            try:
+                requests.send(self.socket, data)
+                return
+            except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
+                self._on_refusal()
 
     def _queue(self) -> Queue | None:
         """Return how full the node's socket is; None if that is unknown, as for a node on another machine."""

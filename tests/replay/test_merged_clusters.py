@@ -29,3 +29,14 @@ def test_generated_cases_are_not_clusters(tmp_path):
     cases = tmp_path / "cases.pcapng"
     assert run("fuzz", "generate", "--strategy", "strings", "-c", 60, "-w", cases).returncode == 0
     assert warnings_of(tmp_path, cases) == []
+
+
+@pytest.mark.parametrize(
+    ("is_piped", "target", "warns"),
+    [(True, "127.0.0.1:7281", False), (True, "127.0.0.1:7290", True), (False, "127.0.0.1:7281", True)],
+)
+def test_test_node_s_own_syns_in_a_mirror_are_not_a_cluster(tmp_path, is_piped, target, warns):
+    """The messages come from 127.0.0.1:7281. With -w, nothing is sent to the target."""
+    capture = write_messages(tmp_path, [member_syn("prod"), member_syn("test")])
+    warnings = warnings_of(tmp_path, "--to", target, "-" if is_piped else capture, stdin=capture.read_bytes())
+    assert bool(warnings) is warns

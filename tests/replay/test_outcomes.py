@@ -7,138 +7,54 @@ import signal
 import subprocess
 import threading
 import time
-from contextlib import ExitStack, contextmanager
-from itertools import islice
+from contextlib import ExitStack
+from itertools import count
 
 import pytest
-from scapy.layers.inet import IP, UDP
+from msgspec import structs
 
-from scapy_chitchat import ChitchatId, encode, replay_captures
+from scapy_chitchat import Membership, encode, replay_captures
 from scapy_chitchat.cli.printing import outcomes as printing
-from scapy_chitchat.fuzz import STRATEGIES, Context, Pause, cases
-from scapy_chitchat.node.cluster_guard import answer_to
-from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, Syn, SynAck
+from scapy_chitchat.fuzz import STRATEGIES
+from scapy_chitchat.node import requests
+from scapy_chitchat.records.classes import Ack, NodeDigest, SetMaxVersionOp, Syn, SynAck
+from tests.replay.judged_outcomes import (
+    ADDRESS,
+    DAVE,
+    NODE,
+    REPLAY,
+    ack,
+    capture_of,
+    fresh_node,
+    generated_messages,
+    introduction,
+    judge_replay,
+    key,
+    packet_of,
+    random_ack,
+)
 from tests.support import PCAPS
-from tests.support.capture_files import write_payloads
 from tests.support.commands import COMMAND, run
-from tests.support.peers import running_nodes
+from tests.support.replaying import mock_node
 from tests.support.waiting import wait_until_at_least
 
 pytestmark = pytest.mark.usefixtures("private_network", "peer")
 
-ADDRESS = "127.0.0.99:7280"
-NODE_SOCKET = ("127.0.0.99", 7280)
-NODE = ChitchatId("dut", 1, ADDRESS)
-DAVE = ChitchatId("dave", 1, "127.0.0.4:7281")
-REPLAY = ("replay", "--to", ADDRESS, "--each")
-KEY_FIELDS = ("key", "value", "version", "status")
-
-
-@contextmanager
-def fresh_node(version="0.13", **settings):
-    """Run a node that never starts a handshake."""
-    usual = {"node_id": "dut", "generation": 1, "cluster_id": "demo", "listen": ADDRESS, "interval": 3_600_000}
-    with running_nodes(dict(usual, version=version, **settings), stderr=subprocess.DEVNULL) as nodes:
-        nodes.wait_for_first_round("dut")
-        yield nodes
-
-
-def capture_of(tmp_path, messages, name="cases.pcap", milliseconds=()):
-    payloads = [message if isinstance(message, bytes) else encode(message) for message in messages]
-    return write_payloads(tmp_path / name, [(data, "127.0.0.1", "127.0.0.2") for data in payloads], milliseconds)
-
-
-def packet_of(message):
-    return IP(dst="127.0.0.1") / UDP(sport=7281, dport=7280) / encode(message)
-
-
-def introduction(member=DAVE):
-    return Syn(cluster_id="demo", digest=(NodeDigest(*member, 1, 0, 0),))
-
-
-def ack(*changes, gc=0, since=0, member=DAVE):
-    return Ack(delta=(NodeOp(*member, gc, since), *changes))
-
-
-def key(name, version, value="v", status="Set"):
-    return KeyValueOp(name, value, version, status)
-
 
 # --- judged by the node's own state ---
-
-
-def state_of(nodes):
-    """Return the node's keys by member, as it reports them on its standard output."""
-    state = {}
-    for member in nodes.ask("dut", "state")["nodes"]:
-        identity = ChitchatId(member["node_id"], member["generation_id"], member["gossip_advertise_addr"])
-        state[identity] = {held["key"]: tuple(held[name] for name in KEY_FIELDS) for held in member["key_values"]}
-    return state
-
-
-def assert_outcome_is_true(outcome, before, after):
-    keys = {
-        (*member[:2], *held)
-        for member, member_keys in after.items()
-        for name, held in member_keys.items()
-        if before.get(member, {}).get(name) != held
-    }
-    removed = {(*member[:2], name) for member in before for name in before[member].keys() - after[member].keys()}
-    reported = {(op.node_id, op.generation_id, op.key, op.value, op.version, op.status) for op in outcome.keys}
-    assert set(outcome.members) == after.keys() - before.keys()
-    reported_removed = {(op.node_id, op.generation_id, op.key) for op in outcome.removed}
-    if outcome.incomplete:  # that needs a value which fills a datagram
-        assert max(len(str(held)) for state in (before, after) for held in state.values()) > 60_000
-        assert reported <= keys
-        assert reported_removed <= removed
-    else:
-        assert (reported, reported_removed) == (keys, removed)
-    assert (outcome.outcome == "stored") == (before != after)
-
-
-def judge_replay(monkeypatch, version, capture, *options):
-    """Replay a capture into a fresh node, check each outcome against the node's state, and return the outcomes."""
-    outcomes = []
-    with fresh_node(version) as nodes:
-        states = [state_of(nodes)]
-
-        def judge(outcome):
-            outcomes.append(outcome)
-            if outcome.outcome != "stopped":
-                states.append(state_of(nodes))
-                assert_outcome_is_true(outcome, *states[-2:])
-
-        monkeypatch.setattr(printing, "print_line", judge)
-        result = run(*REPLAY, "--cluster-id", "demo", *options, capture)
-        if outcomes and outcomes[-1].outcome == "stopped":
-            assert result.returncode == 1
-            assert not answer_to(NODE_SOCKET, "demo", tries=2, timeout=0.2)
-    return outcomes
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("version", ["0.9", "0.13"])
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_outcomes_of_generated_cases_agree_with_the_node(monkeypatch, tmp_path, strategy, version):
-    captured = (encode(SynAck(digest=introduction().digest, delta=ack(key("role", 1)).delta)),)
-    generated = islice(cases(1, [strategy], Context("demo", NODE, captured=captured)), 12)
-    messages = [data for case in generated for data in case.messages if not isinstance(data, Pause)]
-    messages = [data for data in messages if 0 < len(data) <= 65_507][:100]
+    messages = generated_messages(strategy)[:100]
     judged = 0
     while messages:  # if a message stops the node, the rest go to a fresh one
         outcomes = judge_replay(monkeypatch, version, capture_of(tmp_path, messages), "--allow-remote")
         judged += len(outcomes)
         messages = messages[outcomes[-1].frame :] if outcomes else []
     assert judged > 0
-
-
-def random_ack(rng, member):
-    """Return an Ack with such small versions that it often repeats, skips or resets those of the earlier ones."""
-    versions = sorted(rng.sample(range(1, 12), rng.randrange(4)))
-    statuses = ["Set", "Set", "Delete", "DeleteAfterTtl"]
-    changes = [key(rng.choice("abcd"), version, rng.choice("xy"), rng.choice(statuses)) for version in versions]
-    changes = changes or [SetMaxVersionOp(rng.randrange(12))]
-    return ack(*changes, gc=rng.randrange(12), since=rng.choice([0, 0, 3]), member=member)
 
 
 @pytest.mark.parametrize("version", ["0.9", "0.13"])
@@ -208,6 +124,63 @@ def test_changes_from_elsewhere_are_not_credited_to_a_message():
     assert [outcome.outcome for outcome in result.outcomes] == ["stored", "ignored"]
 
 
+def test_message_that_makes_the_node_refuse_later_keys_is_stored(monkeypatch, tmp_path):
+    messages = [introduction(), ack(SetMaxVersionOp(50)), ack(key("late", 2)), ack(SetMaxVersionOp(50))]
+    _, jump, refused, repeated = judge_replay(monkeypatch, "0.13", capture_of(tmp_path, messages))
+    assert (jump.outcome, [entry.max_version for entry in jump.versions]) == ("stored", [50])
+    assert (refused.outcome, repeated.outcome) == ("ignored", "ignored")
+
+
+def test_several_values_that_the_node_cannot_send_do_not_stop_the_replay(monkeypatch, tmp_path):
+    members = [DAVE._replace(generation_id=number) for number in range(6)]
+    delta = [op for member in members for op in ack(key("large", 1, "x" * 65_500), member=member).delta]
+    digest = [entry for member in members for entry in introduction(member).digest]
+    capture = capture_of(tmp_path, [SynAck(digest=tuple(digest), delta=tuple(delta)), Ack()])
+    assert [outcome.outcome for outcome in judge_replay(monkeypatch, "0.13", capture)] == ["stored", "ignored"]
+
+
+def test_change_while_the_output_is_blocked_is_not_credited_to_the_next_message(monkeypatch, tmp_path):
+    outcomes = []
+    with fresh_node() as nodes:
+
+        def note(outcome):
+            outcomes.append(outcome.outcome)
+            nodes.ask("dut", "set", key="own", value="change")
+            time.sleep(0.05)
+
+        monkeypatch.setattr(printing, "print_line", note)
+        run(*REPLAY, capture_of(tmp_path, [introduction(), ack(key("own", 1, "change"), member=NODE)]))
+    assert outcomes == ["stored", "ignored"]
+
+
+def test_probes_do_not_bring_back_a_member_that_the_node_has_forgotten(tmp_path):
+    erin = DAVE._replace(node_id="erin")
+    capture = capture_of(tmp_path, [introduction(), introduction(erin)], milliseconds=[0, 3000])
+    with fresh_node("0.9", interval=10, dead_grace=1500) as nodes:
+        run(*REPLAY, "--speed", 1, capture)
+        assert "dave" not in nodes.members_known_to("dut")
+
+
+def test_member_that_the_node_was_hiding_is_not_simply_called_new(monkeypatch, tmp_path):
+    """A real node lists a dead member again at a moment that we can't choose, so this node is a mock."""
+    answer = Membership.answer
+    heartbeats = count(1)
+
+    def answer_without_dead_members(cluster, request):
+        heard.update(entry.heartbeat for entry in request.digest)
+        response = answer(cluster, request)
+        own, *others = response.digest
+        return SynAck(digest=(structs.replace(own, heartbeat=next(heartbeats)), *(others if 3 in heard else ())))
+
+    heard = set()
+    monkeypatch.setattr(Membership, "answer", answer_without_dead_members)
+    syns = [Syn(cluster_id="demo", digest=(NodeDigest(*DAVE, heartbeat, 0, 0),)) for heartbeat in (2, 3)]
+    with mock_node("demo", stores_state=True) as (address, _):
+        hidden, listed = replay_captures(capture_of(tmp_path, syns), address, each=True, verify=False).outcomes
+    assert (hidden.outcome, listed.members) == ("answered", [DAVE])
+    assert listed.incomplete == "the node may already have had one of the members, without listing it"
+
+
 # --- the output ---
 
 STORY = [
@@ -232,9 +205,10 @@ def test_each_message_gets_one_line_until_the_node_stops(tmp_path):
         '        dave  jobs = "\\x1b[2J"  version 2  Set',
         "     3  SynAck  answered  with Ack",
         "     4  Ack     ignored   [field-short]",
-        "     5  SynAck  stored    1 key, 1 removed; answered with Ack  [reset]",
+        "     5  SynAck  stored    1 key, 1 removed, versions of 1 member; answered with Ack  [reset]",
         '        dave  role = "v"  version 6  Set',
         "        dave  jobs  removed",
+        "        dave  last_gc_version 5, max_version 6",
         "     6  Ack     stopped   [lowered-max-version]",
     ]
     assert result.returncode == 1
@@ -259,6 +233,7 @@ def test_json_has_the_answer_the_changes_and_with_several_captures_the_file(tmp_
         "members": [],
         "keys": [{**dave, "key": "role", "value": "v", "version": 6, "status": "Set"}],
         "removed": [{**dave, "key": "jobs"}],
+        "versions": [{**dave, "last_gc_version": 5, "max_version": 6}],
     }
 
 
@@ -338,8 +313,8 @@ def test_killed_or_frozen_node_ends_the_replay(monkeypatch, tmp_path, name):
 
         result = replay_with_accident(monkeypatch, tmp_path, accident)
         nodes.process.kill()
-    error = f"scapy-chitchat: the node at {ADDRESS} stopped answering after frame 3: check its log"
-    assert result == (["stored", "answered", "stopped"], 1, [error])
+    error = f"scapy-chitchat: the node at {ADDRESS} stopped answering before frame 3: check its log"
+    assert result == (["stored", "answered"], 1, [error])
 
 
 @pytest.mark.parametrize("generation", [1, 2])
@@ -349,10 +324,11 @@ def test_restarted_node_ends_the_replay(monkeypatch, tmp_path, generation):
         def accident():
             nodes.stop()
             stack.enter_context(fresh_node(generation=generation))
+            time.sleep(0.01)  # or replay might trust its last probe
 
         result = replay_with_accident(monkeypatch, tmp_path, accident)
-    error = f"scapy-chitchat: the node at {ADDRESS} restarted after frame 3: check its log"
-    assert result == (["stored", "answered", "stopped"], 1, [error])
+    error = f"scapy-chitchat: the node at {ADDRESS} restarted before frame 3: check its log"
+    assert result == (["stored", "answered"], 1, [error])
 
 
 def test_late_answers_of_a_stalled_node_are_not_taken_for_later_ones(monkeypatch, tmp_path):
@@ -380,3 +356,20 @@ def test_ctrl_c_keeps_the_lines_so_far(tmp_path):
         _, errors = process.communicate()
     assert process.returncode == 130
     assert errors.startswith("sent        1 message")
+
+
+@pytest.mark.parametrize("options", [("--each",), ("--asap",)], ids=str)
+def test_message_whose_send_was_interrupted_counts_as_sent(monkeypatch, tmp_path, options):
+    last = encode(ack(key("role", 1)))
+    send = requests.send
+
+    def send_and_interrupt(opened, data):
+        send(opened, data)
+        if data == last:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(requests, "send", send_and_interrupt)
+    with fresh_node():
+        result = run("replay", "--to", ADDRESS, *options, capture_of(tmp_path, [introduction(), last, Ack()]))
+    assert result.returncode == 130
+    assert "sent        2 messages" in result.stdout + result.stderr

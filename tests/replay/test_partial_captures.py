@@ -36,9 +36,9 @@ def last_fragment(ident):
     return packet, len(packet)
 
 
-def replay_to_file(tmp_path, damage, damaged, whole, *options):
+def replay_to_file(tmp_path, damage, damaged, whole, *options, more_frames=()):
     (ack,) = packets_of(encode(Ack()), 0)
-    frames = [*map(damage, range(1, damaged + 1)), *[(ack, len(ack))] * whole]
+    frames = [*map(damage, range(1, damaged + 1)), *[(ack, len(ack))] * whole, *more_frames]
     records = [pcap_record_at(number, data, original_length=size) for number, (data, size) in enumerate(frames)]
     capture = tmp_path / "in.pcap"
     capture.write_bytes(pcap_header() + b"".join(records))
@@ -69,3 +69,16 @@ def test_replay_fails_if_more_than_one_message_and_one_percent_are_partial(
 )
 def test_data_that_is_not_known_to_be_selected_gossip_does_not_count(tmp_path, damage, options):
     assert replay_to_file(tmp_path, damage, 5, 5, *options).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("damage", "reassembled", "advice"),
+    [(first_fragment, 20, "dropped packets"), (first_fragment, 0, "capture again"), (truncated, 20, "capture again")],
+)
+def test_dropped_packets_are_only_blamed_if_other_large_messages_are_whole(tmp_path, damage, reassembled, advice):
+    whole = [
+        (packet, len(packet)) for ident in range(reassembled) for packet in packets_of(LARGE_SYN, 100 + ident, 1500)
+    ]
+    result = replay_to_file(tmp_path, damage, 3, 1, more_frames=whole)
+    assert result.returncode == 1
+    assert advice in result.stderr.splitlines()[-1]

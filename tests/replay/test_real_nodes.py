@@ -13,7 +13,7 @@ from itertools import islice
 import pytest
 from msgspec import structs
 
-from scapy_chitchat import read_messages, replay_captures
+from scapy_chitchat import encode, read_messages, replay_captures
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.sections import delta_of
 from scapy_chitchat.replay import Rewriting
@@ -191,10 +191,12 @@ def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(
 
 # --- changes that a node ignores ---
 
+PROTOCOL_HINT = "the node only answered the messages in V0: if it is older than 0.12, add --protocol 0"
+
 
 @pytest.mark.parametrize(
     ("node_release", "expected_warnings"),
-    [("0.10", ["a (127.0.0.9:7280, 1) has heartbeat 5, but 9 was sent"]), (NEWEST, [])],
+    [("0.10", ["a (127.0.0.9:7280, 1) has heartbeat 5, but 9 was sent", PROTOCOL_HINT]), (NEWEST, [])],
     ids=["0.10", NEWEST],
 )
 def test_v1_heartbeat_that_an_old_node_ignores_causes_a_warning(node, tmp_path, expected_warnings):
@@ -202,6 +204,11 @@ def test_v1_heartbeat_that_an_old_node_ignores_causes_a_warning(node, tmp_path, 
     result = replay_to(node, write_messages(tmp_path, [v0_syn, v1_syn]))
     assert (result.failures, result.warnings) == ([], expected_warnings)
     assert result.verified == (expected_warnings == [])
+
+
+def test_invalid_v1_request_does_not_make_a_node_look_old(node, tmp_path):
+    truncated = encode(structs.replace(member_syn(), version=1))[:-1]
+    assert PROTOCOL_HINT not in replay_to(node, write_messages(tmp_path, [member_syn(), truncated])).warnings
 
 
 def with_edited_copy(messages, which):

@@ -11,13 +11,14 @@ from typing import Any
 import msgspec
 
 from scapy_chitchat.cli.printing.message_formats import key_value_line
-from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
 from scapy_chitchat.replay.outcomes import MessageOutcome
 from scapy_chitchat.util.text import counted, harmless_json, printable
 from scapy_chitchat.wire.encoding.headers import type_of
 
 _REMOVED_FIELDS = ("node_id", "generation_id", "key")
 _KEY_FIELDS = (*_REMOVED_FIELDS, "value", "version", "status")
+_VERSION_FIELDS = ("node_id", "generation_id", "last_gc_version", "max_version")
 
 
 def print_line(outcome: MessageOutcome) -> None:
@@ -26,7 +27,7 @@ def print_line(outcome: MessageOutcome) -> None:
 
 
 def print_details(outcome: MessageOutcome) -> None:
-    """Print an outcome's line, with its members and keys below it."""
+    """Print an outcome's line, with its changes below it."""
     print(_line(outcome), *_details(outcome), sep="\n        ", flush=True)
 
 
@@ -43,6 +44,7 @@ def print_json(outcome: MessageOutcome) -> None:
         "members": [member._asdict() for member in outcome.members],
         "keys": [_fields_of(key, _KEY_FIELDS) for key in outcome.keys],
         "removed": [_fields_of(key, _REMOVED_FIELDS) for key in outcome.removed],
+        "versions": [_fields_of(entry, _VERSION_FIELDS) for entry in outcome.versions],
     }
     if outcome.incomplete:
         fields["incomplete"] = outcome.incomplete
@@ -67,6 +69,8 @@ def _clauses(outcome: MessageOutcome) -> Iterator[str]:
         counts.append(counted(len(outcome.keys), "key"))
     if outcome.removed:
         counts.append(f"{len(outcome.removed):,} removed")
+    if outcome.versions:
+        counts.append(f"versions of {counted(len(outcome.versions), 'member')}")
     if counts:
         yield ", ".join(counts)
     if answer := outcome.captured_answer:
@@ -84,7 +88,9 @@ def _details(outcome: MessageOutcome) -> Iterator[str]:
         yield key_value_line(_fields_of(key, _KEY_FIELDS))
     for key in outcome.removed:
         yield f"{key_value_line(_fields_of(key, _REMOVED_FIELDS))}  removed"
+    for entry in outcome.versions:
+        yield f"{printable(entry.node_id)}  last_gc_version {entry.last_gc_version}, max_version {entry.max_version}"
 
 
-def _fields_of(key: KeyValueOp, names: tuple[str, ...]) -> dict[str, Any]:
-    return {name: getattr(key, name) for name in names}
+def _fields_of(record: KeyValueOp | NodeDigest, names: tuple[str, ...]) -> dict[str, Any]:
+    return {name: getattr(record, name) for name in names}
