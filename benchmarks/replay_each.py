@@ -3,18 +3,24 @@
 
     sudo .venv/bin/python -m benchmarks.replay_each [COMMIT]
 
-With a commit, this also compares the CPU time of a replay without ``--each`` with that commit's. It needs the nodes in
-tests/peer, and root for a network namespace.
+With a commit, it compares the command with that commit's instead, both with and without ``--each``. It needs the nodes
+in tests/peer, and root for a network namespace.
 """
 
 import argparse
+import re
 import subprocess
-from collections.abc import Iterator
+import sys
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from itertools import product
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 from scapy.layers.inet import IP, UDP
+from scapy.utils import wrpcap
 
 from scapy_chitchat import (
     KeyValueOpRecord,
@@ -30,10 +36,11 @@ from tests.support import PCAPS
 from tests.support.peers import running_nodes
 from tests.support.private_network import enter_private_network
 from tests.support.releases import NEWEST
-from tools.checkouts import checkout
+from tools.checkouts import checkout, environment
 from tools.cpu_time import cost
 
 RUNS = 3
+COMPARED_RUNS = 7
 CAPTURE = PCAPS / "guide.pcapng.gz"
 ADDRESS = "127.0.0.99:7280"
 FILLER = ("filler", 1, "127.0.0.98:7280")
@@ -98,21 +105,53 @@ def cpu_seconds_without_each(version: Path) -> float:
         return cost(version, ["replay", *options, str(CAPTURE)])[0]
 
 
+def seconds_with_each(version: Path, capture: Path, key_count: int) -> float:
+    """Return the sending time that the command reports."""
+    command = [sys.executable, "-m", "scapy_chitchat", "replay", "--to", ADDRESS, "--each", "--cluster-id", "demo"]
+    with node_with_keys(key_count):
+        done = subprocess.run(
+            [*command, capture], cwd=version, env=environment(version), capture_output=True, check=True
+        )
+    return float(re.findall(rb" in ([\d.]+) s", done.stderr)[0])
+
+
+def print_ratio(title: str, versions: tuple[Path, Path], measure: Callable[[Path], float]) -> None:
+    seconds = [tuple(map(measure, versions)) for _ in range(COMPARED_RUNS)]
+    old, new = map(min, zip(*seconds, strict=True))
+    print(f"{title:<50} {old:6.2f} {new:6.2f} {new / old:6.2f}")
+
+
+def compare_with(commit: str) -> None:
+    versions = checkout(commit), checkout(None)
+    print(f"{'seconds':<50} {'before':>6} {'now':>6} {'ratio':>6}")
+    for shape, key_count in product(SHAPES, (0, 10_000)):
+        with TemporaryDirectory() as folder:
+            capture = messages = SHAPES[shape](key_count)
+            if not isinstance(messages, Path):
+                capture = Path(folder, "messages.pcap")
+                wrpcap(str(capture), messages)
+            measure = partial(seconds_with_each, capture=capture, key_count=key_count)
+            print_ratio(f"{shape}, {key_count:,} keys", versions, measure)
+    print_ratio("CPU time without --each", versions, cpu_seconds_without_each)
+
+
+def print_rates() -> None:
+    print(f"{'messages per second':<34} {'fresh':>6} {'10,000 keys':>12} {'ratio':>6}")
+    for shape in SHAPES:
+        rates = [(messages_per_second(shape, 0), messages_per_second(shape, 10_000)) for _ in range(RUNS)]
+        fresh, full = map(max, zip(*rates, strict=True))
+        print(f"{shape:<34} {fresh:6,.0f} {full:12,.0f} {fresh / full:6.2f}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("commit", nargs="?", help="the commit to compare with")
     commit = parser.parse_args().commit
     with enter_private_network():
-        print(f"{'messages per second':<34} {'fresh':>6} {'10,000 keys':>12} {'ratio':>6}")
-        for shape in SHAPES:
-            rates = [(messages_per_second(shape, 0), messages_per_second(shape, 10_000)) for _ in range(RUNS)]
-            fresh, full = map(max, zip(*rates, strict=True))
-            print(f"{shape:<34} {fresh:6,.0f} {full:12,.0f} {fresh / full:6.2f}")
         if commit:
-            versions = checkout(commit), checkout(None)
-            seconds = [tuple(map(cpu_seconds_without_each, versions)) for _ in range(RUNS)]
-            old, new = map(min, zip(*seconds, strict=True))
-            print(f"Without --each: {new:.2f} s of CPU time, {new / old:.2f} times that of {commit}")
+            compare_with(commit)
+        else:
+            print_rates()
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import socket
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import lru_cache
 
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
 from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
@@ -30,9 +31,13 @@ POLL_INTERVAL = 0.005
 """How often, in seconds, ``give_up`` is called while an answer is awaited."""
 
 
+_encode_request = lru_cache(maxsize=4)(encode)
+"""Whoever watches a node sends the same requests until it changes."""
+
+
 def syn(version: int, cluster_id: str, digest: Iterable[NodeDigest] = ()) -> bytes:
     """Encode a Syn, which asks a node for its digest and for the changes that ``digest`` is missing."""
-    return encode(Syn(version, cluster_id=cluster_id, digest=tuple(digest)))
+    return _encode_request(Syn(version, cluster_id=cluster_id, digest=tuple(digest)))
 
 
 def empty_syn_ack(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
@@ -41,7 +46,7 @@ def empty_syn_ack(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
     The answer is an Ack. An Ack has no digest, so more key-values fit, and nodes send it even if a SynAck is too large
     for a datagram. Nodes do not check the cluster of a SynAck. ``version``: the protocol version.
     """
-    return encode(SynAck(version, digest=tuple(digest)))
+    return _encode_request(SynAck(version, digest=tuple(digest)))
 
 
 def try_decode(data: bytes, *, limit: int = STREAM_LIMIT) -> Message | None:

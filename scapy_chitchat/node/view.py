@@ -94,14 +94,15 @@ class NodeView:
             return Marker(syn(self._version, self._probe.cluster_id, digest), MessageType.SynAck)
         return Marker(empty_syn_ack(self._version, digest), MessageType.Ack)
 
-    def update(self, may_be_reset: Iterable[ChitchatId] = ()) -> set[ChitchatId]:
+    def update(self, may_be_reset: Iterable[ChitchatId] = (), marker_answer: bytes = b"") -> set[ChitchatId]:
         """Fetch what's new, and return the members with new keys that the node can't send because they're too large.
 
+        ``marker_answer``: the answer to the latest marker. If it's a SynAck, that saves a request.
         Raises NodeGoneError, or ProbeError if the node still answers but we can't find out what it holds.
         """
         before = self.members
         self.ever_known.update(before)
-        self._fetch()
+        self._fetch(marker_answer if type_of(marker_answer) is MessageType.SynAck else b"")
         if not self.is_following:
             return set()
         self._require_same_process(before)
@@ -143,20 +144,20 @@ class NodeView:
         """Close the socket."""
         self._line.close()
 
-    def _fetch(self) -> None:
+    def _fetch(self, syn_ack: bytes = b"") -> None:
         if self._probe is None:
             self.require_answer()
-        elif self._refresh(self._probe):
+        elif self._refresh(self._probe, syn_ack):
             self.require_answer()
             if trouble := self._refresh(self._probe):  # so it wasn't just busy
                 raise ProbeError(trouble)
 
-    def _refresh(self, probe: Probe) -> str:
+    def _refresh(self, probe: Probe, syn_ack: bytes = b"") -> str:
         """Return why the result is incomplete, or an empty string."""
         if time.monotonic() - self._updated_at > _LISTING_SECONDS:
             self._collected.forget_members()
         timeouts = probe.timeouts
-        trouble = probe.refresh(self._line)
+        trouble = probe.refresh(self._line, syn_ack)
         if not trouble:
             self._version, self._updated_at = probe.version, time.monotonic()
         if probe.timeouts > timeouts:

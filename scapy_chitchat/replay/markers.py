@@ -29,8 +29,9 @@ class MarkedChannel(ToNode):
         super().__init__(address, tally, self._note_answer, _on_first_answer=on_first_answer)
         self.answer: CapturedMessage | None = None
         """The answer to the latest message, if it has arrived."""
+        self.marker_answer = b""
+        """The same for its marker."""
         self._marker_answer_type = MessageType.Ack
-        self._is_marker_answered = False
 
     def expect_answers_from(self, address: Address | None) -> None:
         """Say where the node answers from, so that it doesn't take a Syn from another cluster to find out."""
@@ -38,10 +39,10 @@ class MarkedChannel(ToNode):
 
     def send_marked(self, message: Outgoing, marker: Marker) -> None:
         """Send a message, and then its marker."""
-        self._read_answers()  # whatever has arrived since the last outcome doesn't belong to this message
-        self.answer = None
+        if wait_until_ready(self._descriptors, 0):  # what has arrived since the last outcome isn't for this message
+            self._read_answers()
+        self.answer, self.marker_answer = None, b""
         self._marker_answer_type = marker.answer_type
-        self._is_marker_answered = False
         self.send(message)
         self._transmit(marker.data)
 
@@ -49,7 +50,7 @@ class MarkedChannel(ToNode):
         """Return True once the marker has been answered, or False after ``seconds`` or if the node's port is closed."""
         until = time.perf_counter() + seconds
         refusals = self.tally.nobody
-        while not self._is_marker_answered:
+        while not self.marker_answer:
             left = until - time.perf_counter()
             if left <= 0 or self.tally.nobody > refusals:
                 return False
@@ -66,7 +67,7 @@ class MarkedChannel(ToNode):
 
     def _count_answer(self, data: bytes, sender: Address) -> None:
         if type_of(data) is self._marker_answer_type:
-            self._is_marker_answered = True
+            self.marker_answer = data
         else:
             super()._count_answer(data, sender)
 

@@ -125,7 +125,7 @@ class OutcomeChannel:
         self._channel.send_marked(message, self._view.marker(message.data))
         try:
             self._await_marker()
-            changes = comparison.changes(self._channel.answer)
+            changes = comparison.changes(self._channel.answer, self._channel.marker_answer)
         except NodeGoneError as error:
             self._conclude(sent, Changes(), has_stopped=True)
             raise ReplayStoppedError(f"{self._node} {error} after frame {sent.frame}: check its log") from None

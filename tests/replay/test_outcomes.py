@@ -169,14 +169,18 @@ def test_member_that_the_node_was_hiding_is_not_simply_called_new(monkeypatch, t
     def answer_without_dead_members(cluster, request):
         heard.update(entry.heartbeat for entry in request.digest)
         response = answer(cluster, request)
-        own, *others = response.digest
+        if not isinstance(response, SynAck):
+            return response
+        own, *others = sorted(response.digest, key=lambda entry: entry.node_id != "mock")
         return SynAck(digest=(structs.replace(own, heartbeat=next(heartbeats)), *(others if 3 in heard else ())))
 
     heard = set()
     monkeypatch.setattr(Membership, "answer", answer_without_dead_members)
     syns = [Syn(cluster_id="demo", digest=(NodeDigest(*DAVE, heartbeat, 0, 0),)) for heartbeat in (2, 3)]
     with mock_node("demo", stores_state=True) as (address, _):
-        hidden, listed = replay_captures(capture_of(tmp_path, syns), address, each=True, verify=False).outcomes
+        result = replay_captures(capture_of(tmp_path, syns), address, each=True, verify=False)
+    assert result.failures == []
+    hidden, listed = result.outcomes
     assert (hidden.outcome, listed.members) == ("answered", [DAVE])
     assert listed.incomplete == "the node may already have had one of the members, without listing it"
 
