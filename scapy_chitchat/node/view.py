@@ -37,6 +37,10 @@ class NodeGoneError(Exception):
     """The process that we were watching no longer answers. The text says what it did, such as "restarted"."""
 
 
+class NodeSilentError(NodeGoneError):
+    """The node doesn't answer, but its machine hasn't reported that its port is closed."""
+
+
 class NodeView:
     """What a node holds, as of the last ``update``. It's empty until you call ``follow`` with the node's cluster ID."""
 
@@ -79,15 +83,28 @@ class NodeView:
         self.partly_known = self._collected.skip_stuck_members()
 
     @property
+    def oversized_answers(self) -> int:
+        """How often the node has ignored every repeat of a Syn, as it does if its answer is too large to send."""
+        return self._probe.fallbacks if self._probe else 0
+
+    @property
     def is_current(self) -> bool:
         """True if the last update has only just ended."""
         return time.monotonic() - self._updated_at < _CURRENT_SECONDS
 
     def marker(self, message: bytes) -> Marker:
         """Return a request to send after ``message``. The answers to the two always have different types."""
-        # With the probe's digest, the node only sends what's new.
-        marker = self._marker(message, self._collected.digest())
+        marker = self._marker(message, self._digest())
         return marker if len(marker.data) <= MAX_DATAGRAM else self._marker(message, ())
+
+    def _digest(self) -> tuple[NodeDigest, ...]:
+        """Return the digest that makes the node only send what's new."""
+        self._forget_members_if_old()
+        return self._collected.digest()
+
+    def _forget_members_if_old(self) -> None:
+        if time.monotonic() - self._updated_at > _LISTING_SECONDS:
+            self._collected.forget_members()
 
     def _marker(self, message: bytes, digest: Iterable[NodeDigest]) -> Marker:
         if self._probe and type_of(message) is MessageType.SynAck:
@@ -100,11 +117,13 @@ class NodeView:
         ``marker_answer``: the answer to the latest marker. If it's a SynAck, that saves a request.
         Raises NodeGoneError, or ProbeError if the node still answers but we can't find out what it holds.
         """
+        if not self.is_following:
+            if not marker_answer:
+                self.require_answer()
+            return set()
         before = self.members
         self.ever_known.update(before)
         self._fetch(marker_answer if type_of(marker_answer) is MessageType.SynAck else b"")
-        if not self.is_following:
-            return set()
         self._require_same_process(before)
         # After some resets, a node only sends the versions that are new to us, which hides the keys that it has lost.
         if reset := [member for member in may_be_reset if self.has_collected_garbage(member, before)]:
@@ -126,36 +145,35 @@ class NodeView:
         # An Ack can be too large to send, and a BadCluster can't. But a node logs each Syn from another cluster, and
         # a capture would show that cluster, so those come last.
         other_cluster = other_than(self._probe.cluster_id if self._probe else "")
-        questions = [*map(empty_syn_ack, versions), *(syn(version, other_cluster) for version in versions)]
+        questions = [empty_syn_ack(version, self._digest()) for version in versions]
+        questions = [question for question in questions if len(question) <= MAX_DATAGRAM]
+        questions += [syn(version, other_cluster) for version in versions]
         for tries, question in enumerate(questions):
             try:
                 answer = ask(self._line, question, TIMEOUT, _if_message)
             except ConnectionRefusedError:
-                break
+                raise NodeGoneError("stopped answering") from None
             if answer is not None:
                 data, self.answers_from = answer
                 self._version = version_of(data)
                 if tries:
                     self._replace_line()
                 return
-        raise NodeGoneError("stopped answering")
+        raise NodeSilentError("stopped answering")
 
     def close(self) -> None:
         """Close the socket."""
         self._line.close()
 
     def _fetch(self, syn_ack: bytes = b"") -> None:
-        if self._probe is None:
-            self.require_answer()
-        elif self._refresh(self._probe, syn_ack):
+        if self._probe and self._refresh(self._probe, syn_ack):
             self.require_answer()
             if trouble := self._refresh(self._probe):  # so it wasn't just busy
                 raise ProbeError(trouble)
 
     def _refresh(self, probe: Probe, syn_ack: bytes = b"") -> str:
         """Return why the result is incomplete, or an empty string."""
-        if time.monotonic() - self._updated_at > _LISTING_SECONDS:
-            self._collected.forget_members()
+        self._forget_members_if_old()
         timeouts = probe.timeouts
         trouble = probe.refresh(self._line, syn_ack)
         if not trouble:

@@ -7,8 +7,8 @@
 - ``ignored``: none of these has happened.
 
 A message is never sent twice, because that would change what is being tested. So if the path to the node can lose
-datagrams, an outcome that rests on silence is marked as ``incomplete``. We take a path to be lossy if the node is on
-another machine, or has ever left a marker unanswered.
+datagrams, an outcome that depends on the node not answering is marked as ``incomplete``. We take a path to be lossy if
+the node is on another machine, or has ever left a marker unanswered although the answer would have fit in a datagram.
 """
 
 from collections.abc import Callable
@@ -21,7 +21,7 @@ from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.node.cluster_guard import TIMEOUT, ClusterGuard
 from scapy_chitchat.node.probe import ProbeError
-from scapy_chitchat.node.view import NodeGoneError, NodeView
+from scapy_chitchat.node.view import NodeGoneError, NodeSilentError, NodeView
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import KeyValueOp, Message, NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
@@ -61,7 +61,7 @@ class MessageOutcome:
     """The node's digest entries for the members that the message has reset, or whose ``max_version`` it has set to a
     version that none of the ``keys`` has. The node refuses such a member's changes up to that version."""
     incomplete: str
-    """If the outcome or the lists may not be the whole truth, this says why. Otherwise it is empty."""
+    """If the outcome or the lists may be wrong or incomplete, this says why. Otherwise it is empty."""
     captured_answer: CapturedMessage | None = field(repr=False, compare=False)
 
     @property
@@ -123,16 +123,21 @@ class OutcomeChannel:
         self._prepare_view(sent)
         comparison = Comparison(self._view, sent)
         self._channel.send_marked(message, self._view.marker(message.data))
+        oversized_answers = self._view.oversized_answers
         try:
-            self._await_marker()
+            is_marker_answered = self._await_marker()
             changes = comparison.changes(self._channel.answer, self._channel.marker_answer)
         except NodeGoneError as error:
-            self._conclude(sent, Changes(), has_stopped=True)
+            may_be_outage = self._is_lossy and isinstance(error, NodeSilentError)
+            self._conclude(sent, Changes(incomplete=_MAY_BE_LOST if may_be_outage else ""), has_stopped=True)
             raise ReplayStoppedError(f"{self._node} {error} after frame {sent.frame}: check its log") from None
         except ProbeError as error:
             self._conclude(sent, Changes(incomplete=_NOT_PROBED), has_stopped=True)
             raise ReplayStoppedError(f"can't probe {self._node} after frame {sent.frame}: {error}") from None
-        if self._is_lossy and self._rests_on_silence(sent, changes):
+        is_answer_too_large = changes and self._view.oversized_answers > oversized_answers
+        if not is_marker_answered and not is_answer_too_large:
+            self._is_lossy = True
+        if self._is_lossy and self._may_hide_loss(sent, changes):
             changes.incomplete = _MAY_BE_LOST
         self._conclude(sent, changes)
 
@@ -171,17 +176,17 @@ class OutcomeChannel:
             raise ReplayStoppedError(f"can't probe {self._node} before frame {sent.frame}: {error}") from None
         self._has_waited = False
 
-    def _await_marker(self) -> None:
-        """Wait until the node has dealt with the message, or until we give up on the marker. Raises NodeGoneError."""
+    def _await_marker(self) -> bool:
+        """Wait until the node has dealt with the message. Return False if we can't tell. Raises NodeGoneError."""
         if self._channel.await_marker(TIMEOUT):
-            return
+            return True
         self._view.require_answer()
         if self._channel.await_marker(TIMEOUT):  # the node was only busy
-            return
-        self._is_lossy = True
+            return True
         self._channel.change_port()
+        return False
 
-    def _rests_on_silence(self, sent: CapturedMessage, changes: Changes) -> bool:
+    def _may_hide_loss(self, sent: CapturedMessage, changes: Changes) -> bool:
         """Return True if the outcome would be the same had the message, or the answer to it, been lost."""
         if self._channel.answer:
             return False

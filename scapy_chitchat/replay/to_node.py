@@ -94,7 +94,7 @@ class ToNode:
         self._dropped_before = before.dropped if before else 0
         self.tally = tally
         self._on_refusal = _on_refusal or tally.count_refusal
-        self._on_answer = on_answer
+        self.on_answer = on_answer
         self._on_first_answer = _on_first_answer  # gets the first answer of each type
         self.sent = 0
         """How many messages have gone out, including one whose ``send`` was interrupted."""
@@ -252,8 +252,8 @@ class ToNode:
         self._largest_answer = max(self._largest_answer, len(data))
         if self._pending and kind in ("SynAck", "Ack", "BadCluster"):
             self.tally.last_answered = self._pending.popleft()  # answers have no IDs, but a node sends them in order
-        if self._on_answer:
-            self._on_answer(self._as_captured(data, sender))
+        if self.on_answer:
+            self.on_answer(self._as_captured(data, sender))
 
     def _as_captured(self, answer: bytes, sender: Address) -> CapturedMessage:
         """Wrap the node's latest answer as if we had just captured it."""

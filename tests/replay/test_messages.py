@@ -156,3 +156,8 @@ def test_echo_in_a_pipe_is_skipped(tmp_path):
 def test_file_is_not_checked_for_echoes(tmp_path):
     tally = replay_with_echo(tmp_path)
     assert (tally.sent, tally.skipped) == ({"Syn": 1, "Ack": 1}, {})
+
+
+def test_iterating_again_continues_the_rewriting(tmp_path):
+    messages = Messages([write_messages(tmp_path, [member_syn(heartbeat=1)])], rewriting=Rewriting(heartbeat_offset=10))
+    assert [decode(message.data).digest[0].heartbeat for _ in range(3) for message in messages] == [11, 21, 31]

@@ -209,7 +209,7 @@ def test_each_message_gets_one_line_until_the_node_stops(tmp_path):
         '        dave  jobs = "\\x1b[2J"  version 2  Set',
         "     3  SynAck  answered  with Ack",
         "     4  Ack     ignored   [field-short]",
-        "     5  SynAck  stored    1 key, 1 removed, versions of 1 member; answered with Ack  [reset]",
+        "     5  SynAck  stored    1 key, 1 removed, new versions for 1 member; answered with Ack  [reset]",
         '        dave  role = "v"  version 6  Set',
         "        dave  jobs  removed",
         "        dave  last_gc_version 5, max_version 6",

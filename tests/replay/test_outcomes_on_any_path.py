@@ -2,11 +2,13 @@
 """Tests ``replay --each`` through a relay that delays and loses datagrams, and judges it by the node's own state."""
 
 import random
+from bisect import bisect
 
 import pytest
 
 from scapy_chitchat import decode, encode
 from scapy_chitchat.cli.printing import outcomes as printing
+from scapy_chitchat.node.view import NodeView
 from scapy_chitchat.records.classes import Ack, SynAck
 from scapy_chitchat.replay import outcomes as outcomes_module
 from scapy_chitchat.wire.encoding.headers import type_of
@@ -142,3 +144,33 @@ def test_node_ends_up_as_after_a_plain_replay(tmp_path, version):
             states.append(state_of(nodes))
     assert states[0] == states[1]
     assert len(states[0]) > 10
+
+
+def test_outage_of_a_lossy_path_is_not_simply_blamed_on_the_node(monkeypatch, tmp_path):
+    monkeypatch.setattr(outcomes_module, "is_here", lambda _: False)
+    monkeypatch.setattr(NodeView, "is_current", True)  # so that the outage isn't noticed before the message
+    outcomes = []
+    with fresh_node(), Relay(NODE_SOCKET, seed=1) as relay:
+
+        def cut_path(outcome):
+            outcomes.append(outcome)
+            relay.loss = 1.0
+
+        monkeypatch.setattr(printing, "print_line", cut_path)
+        run("replay", "--to", relay.address, "--each", capture_of(tmp_path, [introduction(), Ack()]))
+    assert (outcomes[1].outcome, "lost" in outcomes[1].incomplete) == ("stopped", True)
+
+
+@pytest.mark.long
+def test_answer_that_is_too_large_for_chitchat_0_9_is_not_taken_for_loss(monkeypatch, tmp_path):
+    rng = random.Random(1)
+    members = [DAVE._replace(generation_id=number) for number in range(200)]
+    digest = tuple(entry for member in members for entry in introduction(member).digest)
+    keys = [key(f"k{version}", version, rng.randbytes(10).hex()) for version in range(1, 4001)]
+
+    def syn_ack(count):
+        return encode(SynAck(digest=digest, delta=ack(*keys[:count]).delta))
+
+    with_keys = syn_ack(bisect(range(len(keys)), 65_507, key=lambda count: len(syn_ack(count))) - 1)
+    _, empty = judge_replay(monkeypatch, "0.9", capture_of(tmp_path, [with_keys, Ack()]))
+    assert (empty.outcome, empty.incomplete) == ("ignored", "")

@@ -191,7 +191,7 @@ def test_real_node_gets_late_keys_from_a_pipe_only_for_a_renamed_member(
 
 # --- changes that a node ignores ---
 
-PROTOCOL_HINT = "the node only answered the messages in V0: if it is older than 0.12, add --protocol 0"
+PROTOCOL_HINT = "the node only answered the V0 messages: if it is older than 0.12, add --protocol 0"
 
 
 @pytest.mark.parametrize(

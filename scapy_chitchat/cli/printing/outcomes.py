@@ -70,7 +70,7 @@ def _clauses(outcome: MessageOutcome) -> Iterator[str]:
     if outcome.removed:
         counts.append(f"{len(outcome.removed):,} removed")
     if outcome.versions:
-        counts.append(f"versions of {counted(len(outcome.versions), 'member')}")
+        counts.append(f"new versions for {counted(len(outcome.versions), 'member')}")
     if counts:
         yield ", ".join(counts)
     if answer := outcome.captured_answer:
