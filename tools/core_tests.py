@@ -23,7 +23,7 @@ PROTOCOL_TESTS = (
     *("tests/test_python_reference.py", "tests/test_reference.py", "tests/test_docs.py"),
     *("tests/test_findings_everywhere.py", "tests/test_scapy_internals.py", "tests/released/test_pickles.py"),
     *("tests/recipe", "tests/tools/test_codec.py", "tests/tools/test_verdicts.py"),
-    *("tests/fuzz/strategies", "tests/cli/commands/test_replay.py"),
+    *("tests/fuzz/strategies", "tests/fuzz/test_sweep.py", "tests/cli/commands/test_replay.py"),
 )
 """The tests outside the core that a protocol change can break, because they depend on which fields and types exist."""
 

@@ -4,7 +4,7 @@
 import sys
 
 ANALYSIS = "cluster", "diagnosis", "analysis", "metrics", "report", "watch", "export"
-CORE_OF_FUZZ = "strategies", "seeds", "case_files"
+CORE_OF_FUZZ = "strategies", "seeds", "case_files", "sweep"
 CORE_COMMANDS = "read", "sniff", "anonymize", "probe", "replay", "fuzz.list", "fuzz.generate", "wireshark.generate"
 CORE_COMMANDS += ("wireshark.install",)
 

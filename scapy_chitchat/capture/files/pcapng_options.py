@@ -13,8 +13,10 @@ are numbers. Following draft-ietf-opsawg-pcapng, these options aren't copied:
 """
 
 import struct
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NamedTuple
+
+from scapy_chitchat.capture.files.frame import Frame, RemarkedFrame
 
 TIME_RESOLUTION = 9
 """The code of if_tsresol, the unit of an interface's timestamps."""
@@ -28,6 +30,7 @@ APPLE_PROCESS_REFERENCES = (0x8001, 0x8003)
 """The packet options in which macOS names a process, by the index of its block within the section."""
 
 _END = 0
+_COMMENT = 1
 _FIRST_LOCAL_CODE = 0x8000
 _MAX_SIZE = 0xFFFF
 
@@ -87,7 +90,7 @@ _CUSTOM = OptionRule(min_size=4, swap=_swap_first_word, may_repeat=True)  # star
 _UNKNOWN = OptionRule(may_repeat=True)
 
 _COMMON_OPTIONS: OptionRules = {
-    1: OptionRule(may_repeat=True),  # opt_comment
+    _COMMENT: OptionRule(may_repeat=True),
     2988: _CUSTOM,
     2989: _CUSTOM,
     19372: None,
@@ -153,6 +156,21 @@ def padded(size: int) -> int:
 def encode_option(code: int, value: bytes) -> bytes:
     """Return an option as it is written in a little-endian file."""
     return struct.pack("<HH", code, len(value)) + value + bytes(-len(value) % 4)
+
+
+def comment_option(comment: bytes) -> bytes:
+    """Return the option for a comment, which is truncated if it's too long for that."""
+    return encode_option(_COMMENT, comment[:_MAX_SIZE])
+
+
+def comment_of(frames: Iterable[Frame]) -> str:
+    """Return the first comment on any of the frames, or an empty string."""
+    for frame in frames:
+        if isinstance(frame, RemarkedFrame):
+            for code, value in read_options(frame.remarks.packet, "<"):
+                if code == _COMMENT:
+                    return value.decode(errors="replace")
+    return ""
 
 
 def copyable_options(data: bytes, order: str, rules: OptionRules) -> bytes:

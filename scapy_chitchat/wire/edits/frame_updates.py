@@ -90,7 +90,7 @@ def headers_below(header: Packet, padding: bytes) -> CapturedHeaders:
     """Return the current lengths and checksums of the layers below a message."""
     values = []
     for layer in _underlayers(header):
-        for name in _computable_fields(type(layer)):
+        for name in computable_fields(type(layer)):
             value = layer.fields.get(name)
             if value or (value == 0 and not _is_left_blank(type(layer), name)):
                 values.append((type(layer), name, value))
@@ -103,7 +103,7 @@ def _is_left_blank(layer: type[Packet], name: str) -> bool:
 
 
 @cache
-def _computable_fields(layer: type[Packet]) -> list[str]:
+def computable_fields(layer: type[Packet]) -> list[str]:
     """Return the names of a layer's lengths and checksums. A default of None means that Scapy can compute them."""
     return [field.name for field in layer.fields_desc if field.name in _LENGTHS_AND_CHECKSUMS and field.default is None]
 
@@ -136,7 +136,7 @@ def _unset_captured_values(header: WirePacket, captured: CapturedHeaders) -> Non
         if not _carries(layer, header):
             continue
         layer.wirelen = None
-        for name in _computable_fields(type(layer)):
+        for name in computable_fields(type(layer)):
             value = layer.fields.get(name)
             if isinstance(value, int) and (type(layer), name, value) in captured.values:  # a random one may equal it
                 layer.delfieldval(name)

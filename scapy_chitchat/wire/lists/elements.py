@@ -115,6 +115,8 @@ def items_bytes(items: Any) -> bytes:
 
 def _other_bytes(item: Any) -> bytes:
     """Return the bytes of an element that is not a WirePacket."""
+    if type(item) is bytes:  # the usual case, for which the checks below would be slow
+        return item
     if isinstance(item, VolatileValue):
         return items_bytes(draw_items([item]))
     if isinstance(item, (Packet, RawVal, *BYTES)):

@@ -1,0 +1,216 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``mutations``, which breaks each field of a message in turn. The values to try follow from each field's class."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from scapy.layers.inet import IP, UDP
+from scapy.packet import Packet
+from scapy.utils import EDecimal
+
+from scapy_chitchat.capture.generated_cases import ENDS, SWEEP_EPOCH
+from scapy_chitchat.fuzz.strategies.draw import EDGE_TEXTS
+from scapy_chitchat.net.addresses import ADDRESS_SIZES
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.replay.gate import is_from_network, is_unsafe_case
+from scapy_chitchat.util.units import MILLISECOND
+from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
+from scapy_chitchat.wire.edits.frame_lengths import is_layer
+from scapy_chitchat.wire.edits.frame_updates import computable_fields
+from scapy_chitchat.wire.errors import UnbuildableError
+from scapy_chitchat.wire.field_contract import holds_items
+from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, StringField
+from scapy_chitchat.wire.layers import Chitchat
+from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
+
+_INVALID_TEXTS = (b"\xff", b"\xc3", b"\xed\xa0\x80")
+"""A byte that UTF-8 never has, half of a character, and a surrogate."""
+
+_LONG_TEXTS = tuple("a" * length for length in (256, BLOCK_SIZE + 1, 65535))
+_ADDRESSES = ("127.0.0.1", "127.255.255.254", "::1")
+_LONGEST_LABELED = 16
+"""A longer value is abbreviated in a label."""
+
+
+def mutations(packet: Packet) -> Iterator[Packet]:
+    """Yield copies of a packet in which one field of the message has been changed, always in the same order.
+
+    Each field gets boundary values and invalid ones. Lengths, counts and compressed blocks follow the change, unless
+    they are the field that is being changed. In a list, only the first two items and the last one of each kind are
+    mutated, so put the keys that you care about there. The copies share the other items with each other, so call
+    ``copy()`` before you edit one of those. Mutations that are too large for a datagram, or that would name another
+    machine, are left out.
+
+    Each copy's ``comment`` says what was changed, as in ``delta[1].key = 'é' mutation=178``. Save the copies with
+    ``wrpcapng``, which keeps comments. Unless the packet comes from the network, they get the fuzzer's source address.
+
+    Raises TypeError if ``packet`` is not a packet, and ValueError if it has no valid message or names another machine.
+    """
+    if not isinstance(packet, Packet):
+        raise TypeError(f"mutations takes one Scapy packet, not a {type(packet).__name__}")
+    if Chitchat not in packet:
+        raise ValueError("the packet has no Chitchat layer: put Chitchat() in front of the message's body")
+    message = packet[Chitchat]
+    return _packets(_headers_below(message), _checked_bytes(next(iter(message))))  # a draw has no random values
+
+
+def _checked_bytes(message: Chitchat) -> bytes:
+    """Return the bytes of the message to mutate. Raises ValueError if it isn't suitable."""
+    data = message.build_alone()
+    if len(data) > MAX_DATAGRAM:
+        raise ValueError("the message is too large to fit in a datagram: leave out some of its members or keys")
+    try:
+        decode(data)
+    except DecodeError as error:
+        raise ValueError(f"the message is already invalid ({error}): start from a valid one") from None
+    if Chitchat(data).payload.trouble:
+        raise ValueError("the message is too large to dissect: leave out some of its members or keys")
+    if is_unsafe_case(data):
+        raise ValueError(
+            "the message names another machine, which a node would contact: "
+            "move it to loopback first, with scapy-chitchat replay -w FILE --to-loopback CAPTURE"
+        )
+    return data
+
+
+def _packets(headers: Packet, original: bytes) -> Iterator[Packet]:
+    seen = {original}
+    for label, (message, data) in _Mutator(original).all_changes():
+        if data in seen or len(data) > MAX_DATAGRAM:
+            continue
+        if is_unsafe_case(data):  # a wrong length can make a node read other bytes as an address
+            continue
+        number = len(seen)
+        seen.add(data)
+        packet = headers.copy()
+        packet.add_payload(message)
+        packet.time = EDecimal(SWEEP_EPOCH // MILLISECOND + number - 1) / 1000
+        packet.comment = f"{label} mutation={number}".encode()
+        yield packet
+
+
+def _headers_below(message: Packet) -> Packet:
+    """Return a copy of the layers below a message, whose lengths and checksums are left to be computed."""
+    below = message.underlayer
+    layers = list(next(iter(below.firstlayer())).iterpayloads()) if below is not None else []
+    ips = [layer for layer in layers if is_layer(type(layer), "IP", "IPv6")]
+    udps = [layer for layer in layers if is_layer(type(layer), "UDP")]
+    if not ips or not udps:
+        return IP(src=ENDS.source, dst=ENDS.destination) / UDP(sport=ENDS.source_port, dport=ENDS.destination_port)
+    ip, udp = ips[-1], udps[-1]  # in a tunnel, the innermost
+
+    # The fuzzer's source address makes even a wrong magic number count as a message in a file. But a packet from the
+    # network has to keep its own, or a replay would no longer check it for production's hosts.
+    if not is_from_network(Endpoints(ip.src, udp.sport, ip.dst, udp.dport)):
+        ip.src = ENDS.source if is_layer(type(ip), "IP") else "::1"
+        udp.sport = ENDS.source_port
+    udp.remove_payload()
+    headers = layers[0]
+    for layer in headers.iterpayloads():
+        layer.wirelen = None
+        for name in computable_fields(type(layer)):
+            layer.setfieldval(name, None)
+    return headers
+
+
+# --- the changes ---
+
+
+class _Changed(NamedTuple):
+    message: Packet
+    data: bytes
+
+
+class _Mutator:
+    """Makes copies of a message, each with one field changed."""
+
+    def __init__(self, original: bytes) -> None:
+        self._original = original
+        self._message = Chitchat(original)
+        self._list_names = [field.name for field in _fields_of(self._message.payload) if holds_items(field)]
+        self._skeleton = Chitchat(original)
+        """The message with bytes in place of the items that we never change. That's much faster to copy and build."""
+        for name in self._list_names:
+            items = self._skeleton.payload.getfieldval(name)
+            sample = _sample(items)
+            items[:] = [item if index in sample else item.item_bytes() for index, item in enumerate(items)]
+
+    def all_changes(self) -> Iterator[tuple[str, _Changed]]:
+        """Yield each changed message with its label."""
+        for depth, layer in enumerate((self._message, self._message.payload)):
+            for field in _fields_of(layer):
+                for value in _values_for(field, layer):
+                    with suppress(UnbuildableError):  # such as for a version that doesn't have one of the values
+                        yield _label(field, value), self._with_own_field(depth, field, value)
+                if field.holds_packets:
+                    yield from self._changes_in_list(field.name)
+
+    def _changes_in_list(self, name: str) -> Iterator[tuple[str, _Changed]]:
+        """Do the same for the fields of a list's items or blocks."""
+        elements = self._message.payload.getfieldval(name)
+        for index in _sample(elements):
+            for field in _fields_of(elements[index]):
+                for value in _values_for(field, elements[index]):
+                    with suppress(UnbuildableError):
+                        label = f"{name}[{index}].{_label(field, value)}"
+                        yield label, self._with_element_field(name, index, field, value)
+
+    def _with_own_field(self, depth: int, field: BareField, value: Any) -> _Changed:
+        message = Chitchat(self._original)  # the skeleton won't do, since another version may encode items differently
+        layer = message.payload if depth else message
+        layer.setfieldval(field.name, value)
+        return _Changed(message, message.build_alone())
+
+    def _with_element_field(self, name: str, index: int, field: BareField, value: Any) -> _Changed:
+        message = self._skeleton.copy()
+        message.payload.getfieldval(name)[index].setfieldval(field.name, value)
+        data = message.build_alone()
+        for list_name in self._list_names:
+            items, originals = message.payload.getfieldval(list_name), self._message.payload.getfieldval(list_name)
+            items[:] = [shared if type(item) is bytes else item for item, shared in zip(items, originals, strict=True)]
+        return _Changed(message, data)
+
+
+def _fields_of(layer: Packet) -> list[BareField]:
+    """Return the fields that a layer has on the wire."""
+    return [inner(field) for field in layer.fields_desc if is_on_wire(field, layer)]
+
+
+def _sample(items: Sequence[Packet]) -> list[int]:
+    """Return the indexes of the first two items and the last one of each kind."""
+    by_kind = defaultdict(list)
+    for index, item in enumerate(items):
+        by_kind[type(item)].append(index)
+    return sorted({index for indexes in by_kind.values() for index in (*indexes[:2], indexes[-1])})
+
+
+def _values_for(field: BareField, layer: Packet) -> Sequence[Any]:
+    """Return the values to try in one of a layer's fields. They may include the one that it has."""
+    value = layer.getfieldval(field.name)
+    if field.islist:
+        return [[]]
+    match field:
+        case StringField():
+            return (*EDGE_TEXTS, *_INVALID_TEXTS, *_LONG_TEXTS)
+        case AddressField():
+            return _ADDRESSES
+        case BytesField():
+            return b"", value[:-1], value + b"\0"
+        case KnownByteField():
+            return *field.i2s, max(field.i2s) + 1, 255
+        case IPVersionField():
+            return *ADDRESS_SIZES, 0, 255
+    limit: int = 256**field.sz
+    numbers = {0, 1, 2**32, limit // 2, limit - 1, value - 1, value + 1}
+    return sorted(number for number in numbers if 0 <= number < limit)
+
+
+def _label(field: BareField, value: Any) -> str:
+    if isinstance(value, str) and len(value) > _LONGEST_LABELED:
+        return f"{field.name} = {value[0]!r} * {len(value)}"
+    if isinstance(value, bytes) and len(value) > _LONGEST_LABELED:
+        return f"{field.name} = <{len(value)} bytes>"
+    return f"{field.name} = {value!r}"
