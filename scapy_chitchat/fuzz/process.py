@@ -63,7 +63,7 @@ def require_startable(command: str, whose: str = "the node's command") -> None:
     """Raise TargetDownError if this system can't start nodes, or if the command would only work in a shell."""
     if not hasattr(os, "killpg"):
         raise TargetDownError(
-            "the fuzzer can only start nodes on Linux and macOS: start the node yourself, and omit --spawn and --check"
+            "--spawn can only start nodes on Linux and macOS: start the node yourself, and omit that and any --check"
         )
     # Passing shell syntax on as arguments can do damage: "rm a && ./node" would delete the node.
     if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):
@@ -79,13 +79,16 @@ MARK = "SCAPY_CHITCHAT_NODE"
 """An environment variable that lets us find a command's descendants, even if they have left its process group."""
 
 
-class _Watchdog:
+class Watchdog:
     """A separate process that stops a command's processes if this program dies. It runs watchdog.py.
 
     A signal handler would miss SIGKILL. Linux's PR_SET_PDEATHSIG misses grandchildren, and fires when a thread ends.
+    One watchdog can guard one command after another.
     """
 
-    def __init__(self, mark: str) -> None:
+    def __init__(self) -> None:
+        self.token = uuid.uuid4().hex
+        """The value of MARK in the environment of the processes that it guards."""
         self._process: subprocess.Popen[bytes] | None = None
         if not sys.executable:  # Python is embedded in another program
             return
@@ -94,7 +97,7 @@ class _Watchdog:
         python, script = Path(sys.executable).resolve(), Path(SCRIPT)
         with suppress(OSError):  # the node can still be tested without a watchdog
             self._process = subprocess.Popen(
-                [python, "-I", "-S", script.name, mark],
+                [python, "-I", "-S", script.name, f"{MARK}={self.token}"],
                 cwd=script.parent,
                 bufsize=0,
                 stdin=subprocess.PIPE,
@@ -104,23 +107,34 @@ class _Watchdog:
             )
 
     def watch(self, group: int) -> None:
-        """Tell the watchdog which process group to stop."""
+        """Tell the watchdog which process group to stop, or 0 for none."""
         if self._process and self._process.stdin:
             with suppress(BrokenPipeError):
                 self._process.stdin.write(b"%d\n" % group)
 
     def dismiss(self) -> None:
-        """Stop the watchdog, before another process can reuse the group's ID."""
+        """Stop the watchdog without letting it stop anything."""
         if self._process:
             with self._process:
                 self._process.kill()
+
+    def finish(self) -> None:
+        """Let the watchdog stop whatever is left, as if this program had died, and wait for it to exit."""
+        if self._process:
+            with self._process:  # this closes its pipe
+                pass
 
 
 class Process:
     """A running command. Stopping it also stops every process that it has started."""
 
-    def __init__(self, command: str, environment: Mapping[str, str] = frozendict()) -> None:
-        """Start the process, with additional environment variables. Raises TargetDownError if this is impossible."""
+    def __init__(
+        self, command: str, environment: Mapping[str, str] = frozendict(), watchdog: Watchdog | None = None
+    ) -> None:
+        """Start the process, with additional environment variables. Raises TargetDownError if this is impossible.
+
+        ``watchdog``: one that outlives the process. By default, the process gets its own.
+        """
         try:
             words = shlex.split(command)
         except ValueError as error:
@@ -128,9 +142,8 @@ class Process:
         if not words:
             raise TargetDownError(f"cannot start {command!r}: the command is empty")
         self.log = NodeLog()
-        mark = uuid.uuid4().hex
-        self._mark = f"{MARK}={mark}"
-        self._watchdog = _Watchdog(self._mark)
+        self._watchdog = watchdog or Watchdog()
+        self._owns_watchdog = watchdog is None
         try:
             self._process = subprocess.Popen(
                 words,
@@ -138,10 +151,10 @@ class Process:
                 stdout=self.log.file,
                 stderr=self.log.file,
                 start_new_session=True,
-                env={**os.environ, **environment, MARK: mark},
+                env={**os.environ, **environment, MARK: self._watchdog.token},
             )
         except OSError as error:
-            self._watchdog.dismiss()
+            self._release_watchdog()
             self.log.file.close()
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
         self._watchdog.watch(self.pid)
@@ -207,16 +220,23 @@ class Process:
                 self.terminate(seconds)
         finally:  # even after Ctrl-C
             self._signal_group(signal.SIGKILL)
-            marked = marked_pids(self._mark) if is_wrapper else []
+            marked = marked_pids(f"{MARK}={self._watchdog.token}") if is_wrapper else []
             for pid in marked:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
-            self._watchdog.dismiss()
+            self._release_watchdog()
             self._process.wait()
             self._reap(descendants, marked)
             if self._process.stdin:
                 self._process.stdin.close()
             self.log.file.close()
+
+    def _release_watchdog(self) -> None:
+        """Keep the watchdog away from the group's ID, before another process can reuse it."""
+        if self._owns_watchdog:
+            self._watchdog.dismiss()
+        else:
+            self._watchdog.watch(0)
 
     def _reap(self, descendants: list[int], killed: list[int]) -> None:
         """Wait for the killed descendants. If we are PID 1 in a container, they would otherwise stay zombies."""

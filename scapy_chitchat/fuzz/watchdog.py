@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A script that stops a node if the fuzzer dies: ``python watchdog.py NAME=VALUE``.
 
-It reads the ID of the node's process group from a pipe, and waits for the pipe to close, which happens however the
+It reads the ID of each node's process group from a pipe, and waits for the pipe to close, which happens however the
 fuzzer dies. Then it does what ``Process.end`` would have done. ``NAME=VALUE`` is an environment variable that marks the
 node's processes.
 
@@ -57,9 +57,11 @@ def _stop_group(group: int) -> None:
 def main() -> None:
     """Wait for the fuzzer to die, and then stop the node."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # "killall python" reaches both the fuzzer and this script
-    group = sys.stdin.buffer.read()
-    if group:  # empty if the fuzzer died while it was starting the node
-        _stop_group(int(group))
+    group = 0
+    for line in sys.stdin.buffer:
+        group = int(line)
+    if group:  # 0 if the fuzzer died while it was starting a node
+        _stop_group(group)
     for pid in marked_pids(sys.argv[1]):
         _send(pid, signal.SIGKILL)
 

@@ -57,6 +57,7 @@ class NodeView:
         self._address = address
         self._version: int = VERSIONS[0]
         """The protocol version that the node last answered."""
+        self._first_probe_version: int = USUAL_VERSIONS[0]
         self._updated_at = 0.0
         self._collected = CollectedAnswers()
         self._probe: Probe | None = None
@@ -76,11 +77,20 @@ class NodeView:
     def follow(self, cluster_id: str) -> None:
         """Fetch everything from the node. Raises ProbeError or NodeGoneError."""
         self._probe = Probe(self._address, cluster_id, USUAL_VERSIONS, TIMEOUT, TRIES, self.answers_from)
+        self._probe.version = self._first_probe_version
         self._collected = self._probe.collected
         self.is_following = True
         self._fetch()
         self._possible_identities = set(self.members)
         self.partly_known = self._collected.skip_stuck_members()
+
+    def start_over(self) -> None:
+        """Forget what the node held, because another process has taken its place. Call ``follow`` again."""
+        if self._probe:  # an old node would ignore our usual first try, which would slow down every restart
+            self._first_probe_version = self._probe.version
+        self.is_following, self._probe, self._collected = False, None, CollectedAnswers()
+        self.ever_known.clear()
+        self._replace_line()
 
     @property
     def oversized_answers(self) -> int:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.net.udp import Address
+from scapy_chitchat.node.requests import POLL_INTERVAL
 from scapy_chitchat.node.view import Marker
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.tally import Tally
@@ -46,16 +47,21 @@ class MarkedChannel(ToNode):
         self.send(message)
         self._transmit(marker.data)
 
-    def await_marker(self, seconds: float) -> bool:
-        """Return True once the marker has been answered, or False after ``seconds`` or if the node's port is closed."""
+    def await_marker(self, seconds: float, give_up: Callable[[], bool]) -> bool:
+        """Return True once the marker has been answered, or False after ``seconds`` or if the node's port is closed.
+
+        ``give_up`` is called from time to time, and returns True to stop waiting.
+        """
         until = time.perf_counter() + seconds
         refusals = self.tally.nobody
         while not self.marker_answer:
             left = until - time.perf_counter()
             if left <= 0 or self.tally.nobody > refusals:
                 return False
-            if wait_until_ready(self._descriptors, left):
+            if wait_until_ready(self._descriptors, min(left, POLL_INTERVAL)):
                 self._read_answers()
+            elif give_up():
+                return False
         return True
 
     def change_port(self) -> None:

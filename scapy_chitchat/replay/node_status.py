@@ -56,6 +56,18 @@ def query_node(guard: ClusterGuard, tally: Tally) -> NodeStatus:
     )
 
 
+def replaced_node(guard: ClusterGuard) -> NodeStatus:
+    """Return the status of a node that we have restarted on purpose. What it holds says nothing about the replay."""
+    return NodeStatus(
+        address=join_address(*guard.address[:2]),
+        health="running",
+        final_digest=(),
+        members=frozenset(),
+        rejected_clusters=frozenset(guard.others),
+        ignored_cluster_check=guard.is_silent,
+    )
+
+
 def _has_restarted_since_first_answer(guard: ClusterGuard, tally: Tally) -> bool:
     """Compare the node with its first answer, which may have been to a Syn from either the replay or the guard."""
     cluster_id = cluster_id_in(tally.answered_syn) if guard.cluster_id is None else guard.cluster_id

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds out what a node does with each message of a replay. The first outcome that applies is the message's:
 
-- ``stopped``: the node no longer answers, has restarted, or can't be probed.
+- ``stopped``: the node no longer answers, has restarted, or can't be probed. A panic counts too, if we can see its log.
 - ``stored``: the node holds something new that the message carries. changes.py says what counts.
 - ``answered``: the node has sent an answer to it. markers.py says how we tell it from other answers.
 - ``ignored``: none of these has happened.
@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
+from scapy_chitchat.capture.files.pcapng_options import comment_of
 from scapy_chitchat.capture.frame_names import FrameNames, file_of
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import is_here
@@ -43,12 +44,17 @@ class MessageOutcome:
     """The number of the message's frame in its capture, or its position among the packets, starting from 1."""
     file: str | None
     """The message's capture, or None if there is only one."""
+    comment: str
+    """The frame's comment, such as the label of a mutation, or an empty string. If the replay has changed the message,
+    this ends in " (rewritten)"."""
     type: str | None
     """The message's type, or None if its header is invalid."""
     outcome: Literal["stored", "answered", "ignored", "stopped"]
     """It is "stored" if the message has changed the node's members, keys or versions, "answered" if the node only
     answered it, and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the
-    replay."""
+    replay unless it can restart the node."""
+    cause: str
+    """Why a node that the replay can restart has stopped, such as its panic. Otherwise it is empty."""
     findings: list[Finding]
     """The errors and warnings about the message as it was sent. They give the likely reason if it was ignored."""
     members: list[ChitchatId]
@@ -71,6 +77,10 @@ class MessageOutcome:
         return self.captured_answer.message if self.captured_answer else None
 
 
+class StoppedEarlierError(ReplayStoppedError):
+    """The node had already stopped when we were about to send a message."""
+
+
 class OutcomeChannel:
     """Passes one message at a time to a node's channel, and reports what the node did with it."""
 
@@ -87,7 +97,7 @@ class OutcomeChannel:
         self._report = report
         self._node = f"the node at {join_address(*guard.address[:2])}"
         self._view = NodeView(guard.address)
-        self._has_waited = False
+        self._has_waited = self._is_rewritten = False
         self._is_lossy = not is_here(guard.address)
         files = plan.captures.files
         self._frame_names = FrameNames(files) if len(files) > 1 else None
@@ -121,19 +131,21 @@ class OutcomeChannel:
         """Send a message, and report its outcome. Raises ReplayStoppedError if we can't continue."""
         sent = self._as_sent(message)
         self._prepare_view(sent)
+        self._is_rewritten = message.data != message.datagram.data
         comparison = Comparison(self._view, sent)
         self._channel.send_marked(message, self._view.marker(message.data))
         oversized_answers = self._view.oversized_answers
         try:
             is_marker_answered = self._await_marker()
             changes = comparison.changes(self._channel.answer, self._channel.marker_answer)
+            self._require_no_crash()  # one of its tasks may have panicked, while another still answers
         except NodeGoneError as error:
             may_be_outage = self._is_lossy and isinstance(error, NodeSilentError)
-            self._conclude(sent, Changes(incomplete=_MAY_BE_LOST if may_be_outage else ""), has_stopped=True)
-            raise ReplayStoppedError(f"{self._node} {error} after frame {sent.frame}: check its log") from None
+            self._report_stop(sent, error, incomplete=_MAY_BE_LOST if may_be_outage else "")
+            return
         except ProbeError as error:
-            self._conclude(sent, Changes(incomplete=_NOT_PROBED), has_stopped=True)
-            raise ReplayStoppedError(f"can't probe {self._node} after frame {sent.frame}: {error}") from None
+            self._report_stop(sent, error, incomplete=_NOT_PROBED)
+            return
         is_answer_too_large = changes and self._view.oversized_answers > oversized_answers
         if not is_marker_answered and not is_answer_too_large:
             self._is_lossy = True
@@ -170,21 +182,38 @@ class OutcomeChannel:
                     self._view.update()
             elif self._guard.cluster_id is not None:
                 self._view.follow(self._guard.cluster_id)
-        except NodeGoneError as error:
-            raise ReplayStoppedError(f"{self._node} {error} before frame {sent.frame}: check its log") from None
-        except ProbeError as error:
-            raise ReplayStoppedError(f"can't probe {self._node} before frame {sent.frame}: {error}") from None
+        except (NodeGoneError, ProbeError) as error:
+            raise StoppedEarlierError(self._explain(error, f"before frame {sent.frame}")) from None
         self._has_waited = False
 
     def _await_marker(self) -> bool:
         """Wait until the node has dealt with the message. Return False if we can't tell. Raises NodeGoneError."""
-        if self._channel.await_marker(TIMEOUT):
+        if self._channel.await_marker(TIMEOUT, self._has_crashed):
             return True
+        self._require_no_crash()
         self._view.require_answer()
-        if self._channel.await_marker(TIMEOUT):  # the node was only busy
+        if self._channel.await_marker(TIMEOUT, self._has_crashed):  # the node was only busy
             return True
         self._channel.change_port()
         return False
+
+    def _has_crashed(self) -> bool:
+        """Return True if the node's process has exited or panicked. We can only tell that if we have started it."""
+        return False
+
+    def _require_no_crash(self) -> None:
+        if self._has_crashed():
+            raise NodeGoneError("crashed")
+
+    def _report_stop(self, sent: CapturedMessage, error: NodeGoneError | ProbeError, *, incomplete: str) -> None:
+        """Report that a message has stopped the node, and raise ReplayStoppedError."""
+        self._conclude(sent, Changes(incomplete=incomplete), has_stopped=True)
+        raise ReplayStoppedError(self._explain(error, f"after frame {sent.frame}")) from None
+
+    def _explain(self, error: NodeGoneError | ProbeError, when: str) -> str:
+        if isinstance(error, ProbeError):
+            return f"can't probe {self._node} {when}: {error}"
+        return f"{self._node} {error} {when}: check its log"
 
     def _may_hide_loss(self, sent: CapturedMessage, changes: Changes) -> bool:
         """Return True if the outcome would be the same had the message, or the answer to it, been lost."""
@@ -192,7 +221,7 @@ class OutcomeChannel:
             return False
         return not changes or type_of(sent.data) in ANSWERED_BY
 
-    def _conclude(self, sent: CapturedMessage, changes: Changes, *, has_stopped: bool = False) -> None:
+    def _conclude(self, sent: CapturedMessage, changes: Changes, *, has_stopped: bool = False, cause: str = "") -> None:
         """Report the outcome of a message."""
         answer = self._channel.answer
         outcome: Literal["stored", "answered", "ignored", "stopped"]
@@ -205,12 +234,17 @@ class OutcomeChannel:
         else:
             outcome = "ignored"
         kind = type_of(sent.data)
+        comment = comment_of(sent.datagram.frames)
+        if comment and self._is_rewritten:  # the comment may no longer be true
+            comment += " (rewritten)"
         self._report(
             MessageOutcome(
                 frame=sent.frame,
                 file=file_of(sent.frame),
                 type=None if kind is None else kind.name,
                 outcome=outcome,
+                cause=cause,
+                comment=comment,
                 findings=sent.findings,
                 members=changes.members,
                 keys=changes.keys,

@@ -39,6 +39,7 @@ NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay(_captures)?\
 UNTIL_CTRL_C = "# until Ctrl-C"
 OTHER_GOOD_EXIT_CODES = {
     "diagnose": 3,
+    "--each --spawn": 1,
     "diff ": 1,
     "fuzz run": 1,
     "fuzz reproduce": 1,

@@ -18,7 +18,7 @@ DOCUMENTED = {name.name for name in SHOWN}
 INTERNAL = ("Absence", "Alias", "Frame", "Isolated", "Link", "Misaddressed", "Past", "Split")
 """Types that the reference names without describing them. An entry that uses one says that it is internal."""
 
-_THIRD_PARTY = {"Metric", "RecordBatch", "UNSET"}
+_THIRD_PARTY = {"Metric", "Packet", "RecordBatch", "UNSET"}
 
 _STANDARD = {*vars(builtins), "Callable", "Counter", "Decimal", "Iterable", "Iterator", "Mapping", "Sequence"}
 

@@ -13,7 +13,7 @@ import msgspec
 from scapy_chitchat.cli.printing.message_formats import key_value_line
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
 from scapy_chitchat.replay.outcomes import MessageOutcome
-from scapy_chitchat.util.text import counted, harmless_json, printable
+from scapy_chitchat.util.text import counted, harmless_json, one_line, printable
 from scapy_chitchat.wire.encoding.headers import type_of
 
 _REMOVED_FIELDS = ("node_id", "generation_id", "key")
@@ -46,8 +46,7 @@ def print_json(outcome: MessageOutcome) -> None:
         "removed": [_fields_of(key, _REMOVED_FIELDS) for key in outcome.removed],
         "versions": [_fields_of(entry, _VERSION_FIELDS) for entry in outcome.versions],
     }
-    if outcome.incomplete:
-        fields["incomplete"] = outcome.incomplete
+    fields |= {name: text for name in ("comment", "cause", "incomplete") if (text := getattr(outcome, name))}
     sys.stdout.buffer.write(harmless_json(msgspec.json.encode(fields)) + b"\n")
     sys.stdout.buffer.flush()
 
@@ -58,10 +57,14 @@ def _line(outcome: MessageOutcome) -> str:
     if description := "; ".join(_clauses(outcome)):
         words.append(description)
     words += [f"[{code}]" for code in codes]
+    if outcome.comment:
+        words.append(f"# {one_line(outcome.comment)}")
     return "  ".join(words).rstrip()
 
 
 def _clauses(outcome: MessageOutcome) -> Iterator[str]:
+    if outcome.cause:
+        yield one_line(outcome.cause)
     counts = []
     if outcome.members:
         counts.append(counted(len(outcome.members), "member"))
