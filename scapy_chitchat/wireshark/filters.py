@@ -100,11 +100,10 @@ FILTERS = (
     ),
     DisplayFilter(
         "Selected//Its keys of the same nodes",
-        'chitchat.key_value_op.node_id == "indexer-0" && chitchat.key_value_op.key == "leader"',
-        "messages that update both a key belonging to `indexer-0` and any node's `leader` key",
-        "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id}"
-        " && chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
-        "messages whose updates have both a key and a node in common with the selected message",
+        'chitchat.key_value_op.full_key == "indexer-0/leader"',
+        "messages that update the `leader` key of `indexer-0`",
+        "chitchat.key_value_op.full_key == ${chitchat.key_value_op.full_key}",
+        "messages that update the same key of the same node as the selected message",
     ),
 )
 """The table in docs/reference/wireshark-fields.md."""

@@ -57,6 +57,7 @@ LIMITS: dict[str, LuaValue] = {
     "TREE_ITEMS": 250_000,  # the default for tree items per message
     # Each item of a section repeats its node ID, so it counts as one more tree item per this many bytes of the heading.
     "BYTES_PER_ITEM": 256,
+    "LONGEST_OWNER": 256,  # bytes; the keys of a node with a longer ID get no full key, since each one would repeat it
     "MORE_FOR_FILTERS": 2,  # filters may go beyond that limit by this many times the limit
 }
 """The tuning constants that both dissectors share."""
@@ -66,7 +67,7 @@ TEXTS = {
     "to start like a message",
     "SKIP_BYTES_MEANING": "The number of bytes to skip at the start of each datagram, for example to skip a signature",
     # "Three times" is 1 + MORE_FOR_FILTERS.
-    "TREE_ITEMS_MEANING": "The maximum number of items to show in the packet details for one message. Each key takes "
+    "TREE_ITEMS_MEANING": "The maximum number of items to show in the packet details for one message. A key counts as "
     "10 items, and filters can match three times this limit. Keep gui.max_tree_items at four times this number",
     "LATE_AFTER_MEANING": "How many milliseconds to wait before a response counts as late, or a request as unanswered",
     "FRAGMENTS_TITLE": "Chitchat Gossip, first fragments",

@@ -6,6 +6,7 @@ import subprocess
 from collections import Counter, defaultdict
 
 import pytest
+from rich.cells import cell_len
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, Cluster, KeyValueOp, NodeOp, read_messages
 from scapy_chitchat.records import classes as records
@@ -47,8 +48,8 @@ def key_values(capture):
 
 
 def as_table_label(text):
-    """Escape non-ASCII characters as the tables do. Spaces are dropped, since line breaks add and remove them."""
-    return re.sub("[^ -~]", lambda match: f"\\u{{{ord(match[0]):x}}}", text).replace(" ", "")
+    """Drop the spaces, since line breaks add and remove them."""
+    return text.replace(" ", "")
 
 
 def syn_ack_with_heartbeats(delta=(), **heartbeats):
@@ -346,9 +347,25 @@ def tables_with_long_labels(tshark, tmp_path):
     return tshark.run(capture, "-q", *(f"-zchitchat,{name}" for name in names))
 
 
-def test_tables_are_ascii_and_narrower_than_80_columns(tables_with_long_labels):
+def test_tables_are_narrower_than_80_columns(tables_with_long_labels):
     assert [] not in parse_tables(tables_with_long_labels)
-    assert [line for line in tables_with_long_labels.splitlines() if len(line) >= 80 or not line.isascii()] == []
+    assert [line for line in tables_with_long_labels.splitlines() if cell_len(line) >= 80] == []
+
+
+@pytest.mark.parametrize(
+    "letters",
+    ["naïve", "日本語", "😀✅", "e\u0301", "\uff21", "ﾊﾝｶｸ", "\U0001d400", "𠀀", "한\u1112\u1161\u11ab", "ไม้"],
+)
+def test_printable_text_is_shown_as_it_is_and_the_numbers_line_up(tshark, tmp_path, letters):
+    names = [f"{count:02}{letters * count}" for count in range(1, 17)]
+    keys = [KeyValueOp(key=name, value=letters, version=version) for version, name in enumerate(names, 1)]
+    capture = write_datagrams(tmp_path / "wide.pcap", [bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys]))])
+
+    table = tshark.run(capture, "-q", "-z", "chitchat,keys")
+
+    assert [as_table_label(row["Key"]) for row in parse_tables(table)[0]] == [f"{name}={letters}" for name in names]
+    assert max(map(cell_len, table.splitlines())) == 79
+    assert [cell_len(line) for line in table.splitlines() if re.search(" 1 +1$", line)] == [79] * len(keys)
 
 
 def test_long_node_ids_are_not_wrapped(tables_with_long_labels):
@@ -359,7 +376,7 @@ def test_long_node_ids_are_not_wrapped(tables_with_long_labels):
 def test_long_keys_are_shown_in_full_and_long_values_are_shortened(tables_with_long_labels):
     rows = [row for table in parse_tables(tables_with_long_labels) for row in table if "Key" in row]
     assert [row["Key"].replace(" ", "") for row in rows] == [
-        LONG_KEYS[0] + r"=\u{e9}\u{65e5}\u{1f600}" + "v" * 71 + "...",
+        LONG_KEYS[0] + "=é日😀" + "v" * 71 + "...",
         LONG_KEYS[1] + "[deleted]",
     ]
 

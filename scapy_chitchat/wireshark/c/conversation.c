@@ -211,6 +211,20 @@ static void label_exchange(
         proto_item_append_text(tree, "@NO_LINK@");
 }
 
+/* Shows the heartbeat of the sender's own generation. Its name won't do, since a digest also lists earlier ones. */
+static void show_heartbeat(const message_t *message, const sighting_t *sighting)
+{
+    int *const fields[] = { &field_src_heartbeat, NULL };
+    if (!is_wanted(message, fields) || !name_at(sighting->from, sighting->frame))
+        return;
+    const generation_t *sender = value_at(sighting->from->owner_history, sighting->frame);
+    const uint64_t *heartbeat = heartbeat_of(message, &sender->identity);
+    if (!heartbeat)
+        return;
+    proto_item *item = proto_tree_add_uint64(message->exchange, field_src_heartbeat, message->tvb, 0, 0, *heartbeat);
+    show_generated(message->exchange, item);
+}
+
 /* `copy_of` is NULL unless the message is a copy. */
 static void show_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *copy_of)
 {
@@ -221,6 +235,7 @@ static void show_exchange(const message_t *message, const sighting_t *sighting, 
     show_frame(message, field_exchange_id, handshake_start(original, links.request));
     show_text(message, field_cluster, cluster_of(sighting));
     show_text(message, field_src_node, name_at(sighting->from, sighting->frame));
+    show_heartbeat(message, sighting);
     show_text(message, field_dst_node, name_at(sighting->to, sighting->frame));
     show_frame(message, field_copy_of, copy_of);
     if (has_frame(links.response))

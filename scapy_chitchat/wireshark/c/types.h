@@ -78,6 +78,7 @@ typedef struct {
     unsigned start;
     unsigned before[KIND_COUNT]; /* the list's item counts when the section began */
     const char *flag; /* appended to its line, or NULL */
+    const char *owner; /* what the full keys of its items start with (full_keys.c), or NULL if they have none */
     bool is_repeating; /* the repeated fields are displayed or filtered on */
     struct {
         const char *text; /* NULL for a number */

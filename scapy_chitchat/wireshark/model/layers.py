@@ -82,6 +82,7 @@ class Tables:
             inherited_keys=self._inherited_keys(layer),
             carried_fields=tuple(field for field in carried if isinstance(field, specs.ValueField)),
             carried_keys=tuple(*self._inherited_keys(item).values() for item in section_items),
+            extra_keys=self._registry.extra_keys(layer),
         )
 
     def _inherited_keys(self, item: Layer) -> dict[str, str]:

@@ -56,6 +56,7 @@ class ShownFields:
     def __init__(self, structure: Structure, prefix: str, extra: ExtraFields) -> None:
         self._structure = structure
         self._prefix = prefix
+        self._extra = extra
         self.value_names: dict[str, dict[int, str]] = {}  # by the key of the first field that uses them
         self.by_key: dict[str, ShownField] = {}
         self.keys_by_layer: dict[Layer, tuple[str, ...]] = {}
@@ -69,6 +70,11 @@ class ShownFields:
                 self.by_key[name] = self.by_key[name]._replace(label=field_label, meaning=meaning)
             elif name in extra or name not in on_wire:  # another protocol's own field takes precedence over ours
                 self._register(ShownField(field_type, f"{prefix}.{name}", field_label, meaning))
+
+    def extra_keys(self, item: Layer) -> tuple[str, ...]:
+        """Return the keys of the extra fields that belong to an item, going by their filter names."""
+        path = f"{snake_case(item.__name__)}."
+        return tuple(name.replace(".", "_") for name in self._extra if name.startswith(path))
 
     def _register(self, shown: ShownField) -> str:
         """Add a field to ``by_key``, and return its key. For a layer's field, that equals ``Structure.key``."""

@@ -107,7 +107,7 @@ class ListField(FieldSpec):
     @property
     def item_keys(self) -> list[str]:
         """The keys of everything that Wireshark can show for an item in this list."""
-        return [*item.shown_keys for item in self.items]
+        return [*(item.shown_keys + item.extra_keys) for item in self.items]
 
 
 @dataclass(frozen=True)
@@ -163,3 +163,4 @@ class ItemSpec(LayerSpec):
     inherited_keys: Mapping[str, str]  # for each inherited field's name, the key under which this item shows it
     carried_fields: tuple[ValueField, ...]  # the fields that the other items in this item's section inherit
     carried_keys: tuple[str, ...]  # the keys under which those items show them
+    extra_keys: tuple[str, ...]  # the fields that its handwritten check adds to it
