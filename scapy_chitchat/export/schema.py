@@ -141,6 +141,7 @@ _EVENTS = (
     Column("since", "time", "split: the sides' last contact. changed, deleted: a time by which an old value was set."),
     Column("until", "time", "split: when they heard from each other again. Null in the event that marks the start."),
     Column("from_start", "flag", "split: true if it began before the capture did."),
+    Column("own_cluster", "text", "bad-cluster: the ID in the rejected Syn, if a rename puts the event under another."),
 )
 
 TABLES: dict[str, tuple[Column, ...]] = {

@@ -79,14 +79,14 @@
   function draw(chart, traces, more) {
     /// A time chart is redrawn on every zoom, so "reset" would only take it back to the zoomed range.
     const doubleClick = TIME_CHARTS.includes(chart.closest(".chart").dataset.chart) ? "autosize" : "reset";
+    chart.querySelector(":scope > .instead")?.remove();
     return Plotly.react(chart, traces, layout(more), { displayModeBar: false, doubleClick, showTips: false });
   }
 
   /// Replaces a chart with a sentence that says why there is nothing to draw.
   function showText(chart, text) {
     Plotly.purge(chart);
-    chart.textContent = text;
-    chart.style.minHeight = "0";
+    chart.replaceChildren(Object.assign(document.createElement("div"), { className: "instead", textContent: text }));
   }
 
   // --- the charts ---
@@ -165,9 +165,10 @@
     },
 
     /// How the selected version spread, with one bar per observer (LadderChart).
-    ///   there:    [observer, seconds until it received the version]
+    ///   there:    [observer, seconds until it caught up with the version]
     ///   late:     the same, for observers that the histogram didn't wait for. They are drawn in grey.
     ///   lacking:  [observer, why it doesn't have the version]. These are listed in a sentence instead of being drawn.
+    ///   skipped:  the observers that caught up by going straight to a later value.
     ladder(chart, data, picked, block) {
       const ladder = data.spread.ladders[Number(picked.ladder)];
       const summary = block.element.querySelector("[data-summary=ladder]");
@@ -179,22 +180,24 @@
       for (const [node, reason] of ladder.lacking) (byReason[reason] ??= []).push(data.names[node]);
       const lacking = Object.entries(byReason).map(([reason, names]) => `${names.join(", ")} (${reason})`);
       summary.textContent = lacking.length ? `Not confirmed on ${lacking.join("; ")}.` : "No captured observer is behind.";
+      const skippers = ladder.skipped.map((node) => data.names[node]).join(", ");
+      if (skippers) summary.textContent += ` ${skippers} skipped this value, and went straight to a later one.`;
       for (const note of ladder.notes) summary.textContent += ` ${note}`;
-      if (data.spread.ladders_left_out) {
-        summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
-      }
       const there = [...ladder.there, ...ladder.late];
       if (!there.length) return showText(chart, "The capture doesn't confirm that any observer has it.");
+      const skip = (node) => ladder.skipped.includes(node) ? ", skipped this value" : "";
       return draw(chart, [{
         type: "bar", orientation: "h", width: 0.7, hoverinfo: "text",
         marker: { color: there.map((_, at) => at < ladder.there.length ? BLUE : GREY) },
         x: there.map(([, seconds]) => seconds), y: there.map((_, at) => at),
-        hovertext: there.map(([node, seconds]) => tooltip(`${data.names[node]} after ${seconds.toFixed(3)} s`)),
-        text: there.map(([, seconds]) => `${seconds.toFixed(2)} s`), constraintext: "none",
+        hovertext: there.map(([node, seconds]) => tooltip(`${data.names[node]} caught up after ${seconds.toFixed(3)} s${skip(node)}`)),
+        text: there.map(([node, seconds]) => `${seconds.toFixed(2)} s${skip(node)}`), constraintext: "none",
         /// "auto" would leave a bar of length 0 without a label.
         textposition: there.map(([, seconds]) => seconds ? "auto" : "outside"),
       }], {
-        height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
+        height: 100 + rowHeight(there.length) * there.length, showlegend: false,
+        /// Otherwise, a delay that rounds to 0.00 s could fill the whole width.
+        xaxis: { title: { text: "seconds after the owner announced it" }, autorangeoptions: { include: [0, 0.1] } },
         yaxis: {
           tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,
@@ -375,6 +378,8 @@
       if (!chart || chart.closest("details:not([open])")) return;
       CHARTS[name](chart, this.data, picked, this);
       const plot = chart.querySelector(".plot") ?? chart;
+      /// A chart that was replaced by a sentence has lost its listener.
+      if (!plot.on) this.zoomable.delete(plot);
       if (TIME_CHARTS.includes(name) && plot.on && !this.zoomable.has(plot)) {
         this.zoomable.add(plot);
         plot.on("plotly_relayout", (change) => this.followZoom(change));
@@ -390,10 +395,12 @@
 
     /// Applies a zoom in one time chart to all of them. `change` has the layout attributes that the user changed.
     followZoom(change) {
-      if ("xaxis.range[0]" in change || "xaxis.range[1]" in change) {
+      /// xaxis2 is the copy of the time axis at the top of a tall chart.
+      const changed = (attribute) => change[`xaxis.${attribute}`] ?? change[`xaxis2.${attribute}`];
+      if ((changed("range[0]") ?? changed("range[1]")) !== undefined) {
         const [start, end] = this.frame().range;
-        this.zoom = [change["xaxis.range[0]"] ?? start, change["xaxis.range[1]"] ?? end];
-      } else if (change["xaxis.autorange"]) {
+        this.zoom = [changed("range[0]") ?? start, changed("range[1]") ?? end];
+      } else if (changed("autorange")) {
         this.zoom = null;
       } else {
         return;

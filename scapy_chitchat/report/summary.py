@@ -91,7 +91,7 @@ class Item(NamedTuple):
     when: str = ""
     advice: str = ""
     evidence: Sequence[str] = ()
-    """The nodes, and then each piece of evidence. The page folds this away."""
+    """The nodes, if there are any, and then each piece of evidence. The page folds this away."""
     command: str = ""
     """A command that shows more."""
 
@@ -107,7 +107,7 @@ def problem_items(problems: Sequence[Problem], clock: Clock) -> Iterator[Item]:
             section=SECTIONS.get(problem.kind, "members"),
             when=when(problem, clock),
             advice=problem.check,
-            evidence=[f"{problem.kind}: {nodes}", *problem.evidence],
+            evidence=[f"{problem.kind}: {nodes}", *problem.evidence] if nodes else problem.evidence,
             command=problem.next,
         )
 

@@ -156,10 +156,14 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
     return f"{date:{_DATE}}.{milliseconds:03d}{suffix}"
 
 
-def generation_text(generation_id: int) -> str:
-    """Return a generation_id as the date when the node started, or as a number if it isn't a plausible time."""
+def generation_text(generation_id: int, zone: Zone = "utc") -> str:
+    """Return a generation_id as the date when the node started, or as a number if it isn't a plausible time.
+
+    The date is in UTC unless ``zone`` is "local", and always says which.
+    """
     for unit in (SECOND, 10**6, 1000, 1):  # Quickwit uses nanoseconds, and chitchat's test server uses seconds
         seconds = generation_id // unit
         if _YEAR_2015 <= seconds < _YEAR_2100:
-            return f"{datetime.fromtimestamp(seconds, UTC):{_DATE}}Z"
+            date = datetime.fromtimestamp(seconds, UTC)
+            return f"{date.astimezone():{_DATE}%:z}" if zone == "local" else f"{date:{_DATE}}Z"
     return str(generation_id)

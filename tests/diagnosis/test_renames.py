@@ -37,6 +37,30 @@ def test_timeline_does_not_put_the_cluster_id_on_every_line_after_the_rename():
     assert "logs-old" not in output_of("timeline", CAPTURE)
 
 
+def test_timeline_counts_the_events_that_only_the_other_id_selects():
+    given, other = "logs-new", "logs-old"
+    whole = run("timeline", "--json", CAPTURE)
+    part = run("timeline", "--json", "--cluster-id", given, CAPTURE)
+    both = run("timeline", "--json", "--cluster-id", given, "--cluster-id", other, CAPTURE)
+
+    missing = whole.stdout.count("\n") - part.stdout.count("\n")
+    assert f"to see {missing:,} earlier event" in part.stderr
+    assert part.stderr.endswith(f"add --cluster-id {other}\n")
+    assert (both.stdout, both.stderr) == (whole.stdout, "")
+
+
+def test_export_names_the_id_that_the_events_are_under(tmp_path):
+    pytest.importorskip("pyarrow")
+    output = output_of("export", "--jsonl", "--tables", "events", "-o", tmp_path / "tables", CAPTURE)
+    assert "cluster logs-new has two IDs, and its later events are under logs-old" in output
+
+
+def test_report_has_both_ids_in_its_heading_and_no_empty_evidence():
+    page = output_of("report", "--cluster-id", "logs-new", CAPTURE, "-o", "-")
+    assert "Cluster logs-old (also logs-new): 4 members</h2>" in page
+    assert "<ul><li>frame 619: node-2 sends Syns with one ID, and accepts the other</li></ul>" in page
+
+
 def test_report_has_one_healthy_cluster():
     page = output_of("report", "--cluster-id", "logs-new", "-o", "-", CAPTURE)
     assert "No problem found" in page

@@ -3,6 +3,7 @@
 
 from typing import get_args
 
+from scapy_chitchat.cluster import Event
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 
@@ -28,3 +29,7 @@ def test_every_field_has_a_column_or_is_left_out_on_purpose():
         f"export leaves out {', '.join(sorted(missing))}. Add one column per field in scapy_chitchat/export/schema.py "
         "and compute its values in partition.py, or add the field to NOT_EXPORTED in this file."
     )
+
+
+def test_every_field_of_an_event_has_a_column():
+    assert set(Event.__struct_fields__) - {column.name for column in TABLES["events"]} == {"decimals"}

@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.util.text import printable
 from tests.support import PCAPS
 from tests.support.browser import browser_skip_reason, chromium, open_page
-from tests.support.captures import STORY_PCAP, THREE_NODES_PCAP
+from tests.support.captures import DIAGNOSIS_CAPTURES, STORY_PCAP, THREE_NODES_PCAP
 from tests.support.commands import output_of
 from tests.support.hostile_strings import HOSTILE_NAMES, write_hostile_capture
 from tests.support.member_views import METASTORE_KILLED_PCAP, RESTARTS_THEN_DEATH_PCAP
@@ -117,6 +117,8 @@ def test_tooltips_with_long_names_fit_on_a_phone(browser, tmp_path):
     output_of("report", METASTORE_KILLED_PCAP, "-o", tmp_path / "report.html")
     with open_page(browser, tmp_path / "report.html", 390) as tab:
         expand_sections(tab.page)
+        menu = tab.page.locator("[data-pick=ladder]")
+        menu.select_option(label=menu.locator("option", has_text="quickwit-searcher-1: readiness").text_content())
         assert "0.00 s" in tab.page.locator("[data-chart=ladder] .bartext").all_text_contents()
         for chart in ("members", "ladder", "prefixes", "unanswered"):
             plot = tab.page.locator(f"[data-chart={chart}].js-plotly-plot, [data-chart={chart}] .js-plotly-plot")
@@ -262,3 +264,58 @@ def test_chart_does_not_credit_a_restart_with_a_cure_that_came_later(browser, tm
         labels = tab.page.locator("[data-chart=members] .plot").text_content()
     assert "cut off (side B)" in labels
     assert "◂ restarted" not in labels
+
+
+def each_ladder(page):
+    """Select each change in turn, and yield the element of its chart."""
+    expand_sections(page)
+    cluster = page.locator("section:not([hidden])")
+    menu = cluster.locator("[data-pick=ladder]")
+    for index in range(menu.locator("option").count()):
+        menu.select_option(index=index)
+        yield cluster.locator("[data-chart=ladder]")
+
+
+def test_sentence_in_place_of_a_chart_goes_away_with_the_next_chart(browser, tmp_path):
+    output_of("report", DIAGNOSIS_CAPTURES / "renamed-cluster.pcap.xz", "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html") as tab:
+        shown = {
+            ("doesn't confirm" in chart.text_content(), chart.locator(".main-svg").count() > 0)
+            for chart in each_ladder(tab.page)
+        }
+    assert shown == {(True, False), (False, True)}
+
+
+def test_delay_that_rounds_to_zero_has_a_short_bar(browser, tmp_path):
+    output_of("report", PCAPS / "quickwit-rolling-restart.pcap.gz", "-o", tmp_path / "report.html")
+    shares = "plot => (plot.data?.[0].x ?? []).filter(x => x < 0.005).map(x => x / plot.layout.xaxis.range[1])"
+    with open_page(browser, tmp_path / "report.html") as tab:
+        assert max(*chart.evaluate(shares) for chart in each_ladder(tab.page)) < 0.1
+
+
+def test_bar_of_an_observer_that_skipped_a_value_says_so(browser, story_report):
+    with open_page(browser, story_report) as tab:
+        expand_sections(tab.page)
+        menu = tab.page.locator("section:not([hidden]) [data-pick=ladder]")
+        title = menu.locator("option", has_text=re.compile("indexer-1: readiness, version 10")).text_content()
+        menu.select_option(label=title)
+        assert tab.page.locator(".bartext", has_text="skipped this value").count() == 1
+        assert tab.page.is_visible("text=searcher-0 skipped this value")
+
+
+def test_dragging_the_top_axis_moves_the_bottom_one_too(browser, tmp_path):
+    output_of("report", STORY_PCAP, "--utc", "-o", tmp_path / "report.html")
+    with open_page(browser, tmp_path / "report.html", 390) as tab:
+        plot = tab.page.locator("[data-chart=members] .plot").first
+        handle = plot.locator("[data-subplot=x2y].ewdrag")
+        handle.scroll_into_view_if_needed()
+
+        def ranges():
+            return plot.evaluate("plot => [plot.layout.xaxis.range, plot.layout.xaxis2.range]")
+
+        (whole_capture, _), box = ranges(), handle.bounding_box()
+        tab.page.mouse.move(box["x"] + 50, box["y"] + box["height"] / 2)
+        tab.page.mouse.down()
+        tab.page.mouse.move(box["x"] + 150, box["y"] + box["height"] / 2, steps=3)
+        tab.page.mouse.up()
+        wait_until(lambda: ranges()[0] == ranges()[1] != whole_capture, evidence=ranges)

@@ -3,8 +3,11 @@
 
 from itertools import islice
 
-from scapy_chitchat.cluster import Settings
+from msgspec import structs
+
+from scapy_chitchat.cluster import Rung, Settings
 from scapy_chitchat.util.times import Clock
+from scapy_chitchat.util.units import SECOND
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.backend.model import WatchModel
 from scapy_chitchat.watch.style import colors
@@ -41,3 +44,10 @@ def test_propagation_of_an_old_value_has_no_delays():
     steps = [step for step in final_snapshot(redraws=False).steps if step.subject.node_id == OLD_METASTORE]
     (row,) = rows.propagation(steps, Clock("start", steps[0].owner_time), NodeNames())
     assert "set it before +0.000" in row.plain
+
+
+def test_propagation_marks_an_observer_that_skipped_the_value():
+    step = final_snapshot(redraws=False).steps[0]
+    skipper = Rung(step.subject._replace(node_id="bob"), step.owner_time + SECOND, skipped=True)
+    _owner, row = rows.propagation([structs.replace(step, rungs=[skipper])], Clock("start", 0), NodeNames())
+    assert row.plain[1:4] == ("bob", "1.000 s", "skipped this value")

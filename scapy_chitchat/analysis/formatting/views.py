@@ -21,6 +21,9 @@ WHY_BEHIND: dict[Why | None, str] = {
 }
 """The wording for each reason why a version hasn't been seen on an observer."""
 
+SKIPPED = "skipped this value"
+"""The wording for an observer that caught up with a version by going straight to a later value."""
+
 
 def without_overdue_verdicts(state: ClusterState, threshold: float) -> ClusterState:
     """Return a copy of a state in which an "alive" verdict is unknown if its phi has since passed the threshold.

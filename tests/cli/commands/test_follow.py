@@ -101,7 +101,7 @@ def test_follow_summary_gives_the_delay_if_every_observer_has_the_version(capsys
 def test_follow_summary_counts_the_observers_reached_if_some_are_behind(capsys):
     up_to_date, behind = Rung(observer("b"), time=3 * SECOND), Rung(observer("c"), time=None, why="gap")
     *_, summary = lines_below_heading(capsys, up_to_date, behind)
-    assert summary.endswith("confirmed on 1 observer")
+    assert summary.endswith("1 observer caught up")
 
 
 def test_follow_does_not_call_an_observer_behind_if_the_version_was_just_sent_to_it(capsys):
