@@ -24,7 +24,7 @@ from pathlib import Path
 
 import scapy_chitchat.fuzz.procfs as procfs
 from scapy_chitchat.fuzz.log import NodeLog, last_words
-from scapy_chitchat.fuzz.watchdog import SCRIPT, marked_pids
+from scapy_chitchat.fuzz.watchdog import END, SCRIPT, marked_pids
 from scapy_chitchat.util.text import printable
 
 
@@ -63,7 +63,7 @@ def require_startable(command: str, whose: str = "the node's command") -> None:
     """Raise TargetDownError if this system can't start nodes, or if the command would only work in a shell."""
     if not hasattr(os, "killpg"):
         raise TargetDownError(
-            "--spawn can only start nodes on Linux and macOS: start the node yourself, and omit that and any --check"
+            "--spawn can only start nodes on Linux and macOS: start the node yourself, and pass its address instead"
         )
     # Passing shell syntax on as arguments can do damage: "rm a && ./node" would delete the node.
     if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):
@@ -108,9 +108,12 @@ class Watchdog:
 
     def watch(self, group: int) -> None:
         """Tell the watchdog which process group to stop, or 0 for none."""
+        self._tell(b"%d\n" % group)
+
+    def _tell(self, line: bytes) -> None:
         if self._process and self._process.stdin:
             with suppress(BrokenPipeError):
-                self._process.stdin.write(b"%d\n" % group)
+                self._process.stdin.write(line)
 
     def dismiss(self) -> None:
         """Stop the watchdog without letting it stop anything."""
@@ -121,8 +124,8 @@ class Watchdog:
     def finish(self) -> None:
         """Let the watchdog stop whatever is left, as if this program had died, and wait for it to exit."""
         if self._process:
-            with self._process:  # this closes its pipe
-                pass
+            with self._process:
+                self._tell(END)
 
 
 class Process:

@@ -44,13 +44,13 @@ def mutations(packet: Packet) -> Iterator[Packet]:
     ``copy()`` before you edit one of those. Mutations that are too large for a datagram, or that would name another
     machine, are left out.
 
-    Each copy's ``comment`` says what was changed, as in ``delta[1].key = 'é' mutation=178``. Save the copies with
+    Each copy's ``comment`` says what was changed, as in ``delta[1].key = 'é' mutation=177``. Save the copies with
     ``wrpcapng``, which keeps comments. Unless the packet comes from the network, they get the fuzzer's source address.
 
     Raises TypeError if ``packet`` is not a packet, and ValueError if it has no valid message or names another machine.
     """
     if not isinstance(packet, Packet):
-        raise TypeError(f"mutations takes one Scapy packet, not a {type(packet).__name__}")
+        raise TypeError(f"mutations takes one Scapy packet, not an object of type {type(packet).__name__}")
     if Chitchat not in packet:
         raise ValueError("the packet has no Chitchat layer: put Chitchat() in front of the message's body")
     message = packet[Chitchat]

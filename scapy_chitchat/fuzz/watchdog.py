@@ -16,6 +16,9 @@ import time
 SCRIPT = __file__
 """The path of this script."""
 
+END = b"end\n"
+"""Has the same effect as closing the pipe, which isn't enough if a forked child of the fuzzer has inherited it."""
+
 CLEANUP_SECONDS = 5.0
 """How long a wrapper such as ``docker run`` gets to stop its node after SIGTERM."""
 
@@ -59,6 +62,8 @@ def main() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # "killall python" reaches both the fuzzer and this script
     group = 0
     for line in sys.stdin.buffer:
+        if line == END:
+            break
         group = int(line)
     if group:  # 0 if the fuzzer died while it was starting a node
         _stop_group(group)

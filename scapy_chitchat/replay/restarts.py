@@ -5,8 +5,10 @@ The node is restarted after it has stopped, and before each mutation. Mutations 
 a shared node, the first one would make the node ignore the others. With ``fresh``, it is restarted before every case.
 """
 
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterator
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.files.pcapng_options import comment_of
@@ -15,7 +17,11 @@ from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.node.probe import ProbeError
 from scapy_chitchat.node.view import NodeGoneError
+from scapy_chitchat.records.classes import Message
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.records.sections import delta_of, digest_of, keys_of, sections
 from scapy_chitchat.replay.changes import Changes
+from scapy_chitchat.replay.gate import addresses_elsewhere
 from scapy_chitchat.replay.markers import MarkedChannel
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.outcomes import MessageOutcome, OutcomeChannel, StoppedEarlierError
@@ -45,6 +51,10 @@ class SpawnedNode(ABC):
     def cause(self) -> str:
         """Return the panic or the exit status, or an empty string if the process still works."""
 
+    @abstractmethod
+    def early_panic(self) -> str:
+        """Return a panic that a process has logged while it was starting, or an empty string."""
+
 
 class RestartingChannel(OutcomeChannel):
     """Reports each message's outcome, and restarts the node whenever that is needed."""
@@ -61,10 +71,14 @@ class RestartingChannel(OutcomeChannel):
     ) -> None:
         super().__init__(channel, guard, plan, report)
         self.has_lost_messages = False
-        """True once a node that had got some of the messages has been replaced."""
+        """True once a node that had received some of the messages has been replaced."""
         self._spawned = spawned
         self._fresh = fresh
         self._previous: Datagram | None = None
+        self._previous_at = 0.0
+        """When that message was sent, by the monotonic clock."""
+        self._mutations: Counter[bool] = Counter()
+        """The valid mutations so far, by whether they had keys that a fresh node ignores."""
         self._stops = 0
         self._late_stops: list[str] = []
 
@@ -72,6 +86,17 @@ class RestartingChannel(OutcomeChannel):
         """Return a sentence for each crash between two messages, and one that counts the other crashes."""
         stops = [f"{counted(self._stops, 'message')} stopped the node"] if self._stops else []
         return [*self._late_stops, *stops]
+
+    def warnings(self) -> Iterator[str]:
+        """Yield the reasons why the replay has tested less than it seems to have."""
+        if panic := self._spawned.early_panic():
+            yield f"the node panicked before it got any message, so that task wasn't tested: {one_line(panic)}"
+        # Each mutation changes one field, so what most of them share comes from the original.
+        if self._mutations[True] > self._mutations[False]:
+            yield (
+                "these mutations didn't test their keys, because a fresh node ignores those in an Ack or after a gap: "
+                "sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
+            )
 
     def _require_node(self) -> None:
         if self._has_crashed():
@@ -85,9 +110,14 @@ class RestartingChannel(OutcomeChannel):
 
     def send(self, message: Outgoing) -> None:
         """Send a message, and report its outcome. Raises ReplayStoppedError if the node can't be restarted."""
-        if self._has_crashed():
+        if is_mutation(message.datagram) and self._plan.rewriting.fill_gaps:
+            raise ReplayStoppedError("--fill-gaps relies on the earlier messages, so it cannot be used with mutations")
+        needs_fresh_node = self._needs_fresh_node(message.datagram)
+        if needs_fresh_node and not self._spawned.is_fresh:
+            self._check_after_case()
+        elif self._has_crashed():
             self._recover()
-        if self._needs_fresh_node(message.datagram) and not self._spawned.is_fresh:
+        if needs_fresh_node and not self._spawned.is_fresh:
             self._restart()
         try:
             super().send(message)
@@ -98,19 +128,33 @@ class RestartingChannel(OutcomeChannel):
     def _prepare_view(self, sent: CapturedMessage) -> None:
         super()._prepare_view(sent)
         self._spawned.is_fresh = False
-        self._previous = sent.datagram
+        self._previous, self._previous_at = sent.datagram, time.monotonic()
+        if is_mutation(sent.datagram) and sent.message is not None:
+            self._mutations[_has_keys_out_of_reach(sent.message)] += 1
 
     def finish(self, patience: float) -> None:
         """Check for a crash since the last message, unless ``patience`` is 0 after an error, and close the sockets."""
-        pace = self._plan.pace
         try:
             if patience and not self._spawned.is_fresh:
-                if pace.rate and not isinstance(pace, BitRate):  # the last message gets as much time as the others
-                    self.wait(1 / pace.rate)
-                if self._has_crashed():
-                    self._recover()
+                self._check_after_case()
         finally:
             super().finish(patience)
+
+    def _check_after_case(self) -> None:
+        """Let a node have the time that the rate promises, and then check that it still works and is still isolated."""
+        pace = self._plan.pace
+        if self._previous and pace.rate and not isinstance(pace, BitRate):
+            self.wait(max(0, self._previous_at + 1 / pace.rate - time.monotonic()))
+        try:
+            self._require_no_crash()
+            if self._has_waited:
+                self._view.update()
+        except NodeGoneError, ProbeError:
+            self._recover()
+            return
+        # We check a node's peers as soon as it answers, which can be before its seeds have answered it.
+        if not self._plan.allow_remote and addresses_elsewhere(self._view.members):
+            self._guard.is_still_confirmed()
 
     def _needs_fresh_node(self, datagram: Datagram) -> bool:
         if is_mutation(datagram):
@@ -155,3 +199,10 @@ class RestartingChannel(OutcomeChannel):
 
     def _cause(self) -> str:
         return one_line(self._spawned.cause() or "it can no longer be probed")
+
+
+def _has_keys_out_of_reach(message: Message) -> bool:
+    """Return True if a message has keys of a member that it doesn't introduce, or that come after missing versions."""
+    introduced = set(map(id_of, digest_of(message)))
+    nodes = [section.node for section in sections(delta_of(message)) if keys_of(section.changes)]
+    return any(node.from_version_excluded or id_of(node) not in introduced for node in nodes)

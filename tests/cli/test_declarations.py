@@ -91,6 +91,7 @@ OPTIONS_WITH_SEVERAL_MEANINGS = {
     "--json": "one line per item, or a single report from fuzz run",
     "-l -p -q -t -x": "as in tcpdump, or as in tcpreplay",
     "--limit": "items in a tree, or rows in a table",
+    "--spawn": "the node to fuzz, or the one that replay --each restarts",
     "-o --output": "optional for the dissector and for findings, but required for a report or an export",
     "--port": "a filter, or the port that the dissector registers",
     "--rate": "an exact rate, or a maximum",

@@ -42,10 +42,17 @@ class SpawnedTarget(SpawnedNode):
         """Return the panic or the exit status, or an empty string if the process still works."""
         with _stopping_the_replay():
             failure = self._target.failure(_EXIT_SECONDS)
-        if failure is None:
-            return ""
-        symptom = without_middle(failure.symptom, _MAX_SYMPTOM)
-        return f"{symptom} ({failure.place})" if failure.place else symptom
+        return _describe(failure.symptom, failure.place) if failure else ""
+
+    def early_panic(self) -> str:
+        """Return a panic that a process has logged while it was starting, or an empty string."""
+        panic = self._target.launcher.early_panic
+        return _describe(panic.text, panic.place) if panic else ""
+
+
+def _describe(symptom: str, place: str) -> str:
+    symptom = without_middle(symptom, _MAX_SYMPTOM)
+    return f"{symptom} ({place})" if place else symptom
 
 
 @contextmanager

@@ -12,12 +12,14 @@ from scapy.utils import wrpcap, wrpcapng
 
 from scapy_chitchat import (
     Chitchat,
+    ChitchatAck,
     ChitchatSyn,
     ChitchatSynAck,
     KeyValueOp,
     NodeDigest,
     NodeOp,
     probe,
+    read_messages,
     replay_captures,
 )
 from scapy_chitchat.fuzz import mutations
@@ -192,7 +194,58 @@ def test_mutations_on_a_node_that_we_did_not_start_get_a_warning(peer, saved):
             replay_captures(capture, "127.0.0.1:7290", cluster_id="demo", each=True)
 
 
+def test_own_packets_need_no_cluster_id_for_a_node_under_test(node_command):
+    packets = [sets(value="a"), sets(value="b")]
+    with NodeUnderTest(node_command, cluster_id="demo") as node:
+        result = replay_captures(packets, node, each=True, fresh=True)
+    assert [[op.value for op in outcome.keys] for outcome in result.outcomes] == [["a"], ["b"]]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["KILL", "STOP"])
+def test_rate_gives_each_fresh_node_its_time_however_long_it_takes_to_start(node_command, saved, tmp_path, name):
+    stops_later = script(tmp_path, f'sleep 2; (sleep 1; kill -{name} $$) &\nexec "$@"')
+    capture = saved(mutations_of("delta[1].value", sets())[:3])
+    _, code, errors = replay(stops_later + node_command, capture, "--rate", "0.5")
+    assert [error.partition(":")[0] for error in errors] == [
+        f"the node stopped some time after frame {frame}" for frame in (1, 2, 3)
+    ]
+    assert code == 1
+
+
+# --- what a sweep hasn't tested ---
+
+
+def after_a_gap():
+    packet = sets()
+    packet.delta[0].from_version_excluded, packet.delta[1].version = 17, 18
+    return packet
+
+
+@pytest.mark.parametrize("packet", [after_a_gap(), framed(ChitchatAck(delta=sets().delta))], ids=["gap", "Ack"])
+def test_sweep_of_keys_that_a_fresh_node_ignores_says_so(node_command, saved, packet):
+    _, _, (warning,) = replay(node_command, saved(mutations_of("delta[1].key", packet)))
+    assert warning.startswith("these mutations didn't test their keys")
+
+
+def test_fill_gaps_is_refused_for_mutations(node_command, saved):
+    rows, code, errors = replay(node_command, saved(mutations_of("delta[1].key", after_a_gap())), "--fill-gaps")
+    assert (rows, code) == ([], 1)
+    assert "cannot be used with mutations" in errors[0]
+
+
+def test_panic_during_the_start_is_mentioned(node_command, saved, tmp_path):
+    panics = script(tmp_path, 'echo "panicked at src/watcher.rs:3:1:"; echo boom\nexec "$@"')
+    _, _, (warning,) = replay(panics + node_command, saved([sets()]))
+    assert "that task wasn't tested: boom (src/watcher.rs:3" in warning
+
+
 # --- comments ---
+
+
+@pytest.mark.parametrize("comment", [5, ["a"], {"a": 1}])
+def test_comment_that_is_not_text_is_ignored(comment):
+    assert len(list(read_messages([sets(comment=comment)]))) == 1
 
 
 def test_comment_stays_text_and_says_if_the_message_was_rewritten(node_command, saved):
@@ -242,6 +295,23 @@ def test_peers_are_checked_after_each_start(node_command, saved, monkeypatch):
     monkeypatch.setattr("scapy_chitchat.replay.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
     rows, code, errors = replay(node_command, saved([sets(), sets()]), "--fresh")
     assert (len(rows), code, errors) == (1, 1, ["the second node has a remote peer"])
+
+
+def test_peer_that_a_node_gains_after_its_start_ends_the_replay(node_command, saved, monkeypatch):
+    verdicts = iter(["", "the first node now has a remote peer"])
+    monkeypatch.setattr("scapy_chitchat.replay.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
+    monkeypatch.setattr("scapy_chitchat.replay.restarts.addresses_elsewhere", lambda _: {"remote"}, raising=False)
+    rows, code, errors = replay(node_command, saved([sets()]))
+    assert (len(rows), code, errors) == (1, 1, ["the first node now has a remote peer"])
+
+
+def test_node_under_test_does_not_wait_for_a_forked_child(node_command):
+    with NodeUnderTest(node_command, cluster_id="demo") as node:
+        replay_captures([sets()], node, cluster_id="demo", each=True, fresh=True)
+        child = subprocess.Popen(["sleep", "20"], pass_fds=[node._target.launcher.watchdog._process.stdin.fileno()])
+    with child:
+        assert child.poll() is None
+        child.kill()
 
 
 @pytest.mark.parametrize(
