@@ -124,11 +124,13 @@ class LossAccounting:
         """Return whether the capture has every message that a node reads (rule 2)."""
         if not inbox.certainly_missed:
             return True
-        if inbox.captured_in_a_row < WHOLE_AFTER:
-            return False
+        return inbox.captured_in_a_row >= WHOLE_AFTER and self.has_few_gaps(inbox)
+
+    def has_few_gaps(self, inbox: Inbox) -> bool:
+        """Return whether the capture misses less than ``MISSING_SHARE`` of a node's messages, or of the cluster's."""
         # A capture on one host misses most of the cluster's messages, but can still have all of the local node's.
-        has_few_gaps = inbox.certainly_missed < MISSING_SHARE * inbox.read_captured
-        return has_few_gaps or self.not_captured < MISSING_SHARE * self.read
+        of_node = inbox.certainly_missed < MISSING_SHARE * inbox.read_captured
+        return of_node or self.not_captured < MISSING_SHARE * self.read
 
     def share(self, generations: Iterable[int]) -> float | None:
         """Return the captured fraction of the messages that these generations have read, or None if they read none.
