@@ -7,7 +7,6 @@ a shared node, the first one would make the node ignore the others. With ``fresh
 
 import time
 from abc import ABC, abstractmethod
-from collections import Counter
 from collections.abc import Callable, Iterator
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
@@ -77,8 +76,10 @@ class RestartingChannel(OutcomeChannel):
         self._previous: Datagram | None = None
         self._previous_at = 0.0
         """When that message was sent, by the monotonic clock."""
-        self._mutations: Counter[bool] = Counter()
-        """The valid mutations so far, by whether they had keys that a fresh node ignores."""
+        self._keys_sent: set[int] = set()
+        """The hashes of the keys in the mutations, each with its value and version."""
+        self._keys_within_reach: set[int] = set()
+        """The same for those that were at least once where a fresh node would take them."""
         self._stops = 0
         self._late_stops: list[str] = []
 
@@ -90,12 +91,11 @@ class RestartingChannel(OutcomeChannel):
     def warnings(self) -> Iterator[str]:
         """Yield the reasons why the replay has tested less than it seems to have."""
         if panic := self._spawned.early_panic():
-            yield f"the node panicked before it got any message, so that task wasn't tested: {one_line(panic)}"
-        # Each mutation changes one field, so what most of them share comes from the original.
-        if self._mutations[True] > self._mutations[False]:
+            yield f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
+        if untested := len(self._keys_sent - self._keys_within_reach):
             yield (
-                "these mutations didn't test their keys, because a fresh node ignores those in an Ack or after a gap: "
-                "sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
+                f"the sweep didn't test {counted(untested, 'key')}, because a fresh node ignores those in an Ack or "
+                "after a gap: sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
             )
 
     def _require_node(self) -> None:
@@ -130,7 +130,15 @@ class RestartingChannel(OutcomeChannel):
         self._spawned.is_fresh = False
         self._previous, self._previous_at = sent.datagram, time.monotonic()
         if is_mutation(sent.datagram) and sent.message is not None:
-            self._mutations[_has_keys_out_of_reach(sent.message)] += 1
+            self._note_keys(sent.message)
+
+    def _note_keys(self, mutation: Message) -> None:
+        introduced = set(map(id_of, digest_of(mutation)))
+        for section in sections(delta_of(mutation)):
+            keys = {hash((op.key, op.value, op.version, op.status)) for op in keys_of(section.changes)}
+            self._keys_sent |= keys
+            if id_of(section.node) in introduced and section.node.from_version_excluded == 0:
+                self._keys_within_reach |= keys
 
     def finish(self, patience: float) -> None:
         """Check for a crash since the last message, unless ``patience`` is 0 after an error, and close the sockets."""
@@ -199,10 +207,3 @@ class RestartingChannel(OutcomeChannel):
 
     def _cause(self) -> str:
         return one_line(self._spawned.cause() or "it can no longer be probed")
-
-
-def _has_keys_out_of_reach(message: Message) -> bool:
-    """Return True if a message has keys of a member that it doesn't introduce, or that come after missing versions."""
-    introduced = set(map(id_of, digest_of(message)))
-    nodes = [section.node for section in sections(delta_of(message)) if keys_of(section.changes)]
-    return any(node.from_version_excluded or id_of(node) not in introduced for node in nodes)

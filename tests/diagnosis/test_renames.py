@@ -52,7 +52,7 @@ def test_timeline_counts_the_events_that_only_the_other_id_selects():
 def test_export_names_the_id_that_the_events_are_under(tmp_path):
     pytest.importorskip("pyarrow")
     output = output_of("export", "--jsonl", "--tables", "events", "-o", tmp_path / "tables", CAPTURE)
-    assert "cluster logs-new has two IDs, and its later events are under logs-old" in output
+    assert "look for the events of logs-new under logs-old too" in output
 
 
 def test_report_has_both_ids_in_its_heading_and_no_empty_evidence():

@@ -368,6 +368,13 @@ def test_printable_text_is_shown_as_it_is_and_the_numbers_line_up(tshark, tmp_pa
     assert [cell_len(line) for line in table.splitlines() if re.search(" 1 +1$", line)] == [79] * len(keys)
 
 
+def test_invisible_characters_are_escaped(tshark, tmp_path):
+    delta = [NodeOp(), KeyValueOp(key="\u200b", value="a\xadb\ufeff\U000e0041")]
+    capture = write_datagrams(tmp_path / "invisible.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
+    (row,) = statistics_rows(tshark, capture, "keys")
+    assert row["Key"] == r"\u{200b} = a\u{ad}b\u{feff}\u{e0041}"
+
+
 def test_long_node_ids_are_not_wrapped(tables_with_long_labels):
     for name in LONG_NAMES:
         assert name in tables_with_long_labels

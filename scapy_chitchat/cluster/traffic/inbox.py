@@ -150,6 +150,8 @@ class Inbox:
         """How many of those could still turn out to be captured messages, for example if frames are out of order."""
         self.captured_in_a_row = 0
         """The number of captured messages that were read since the last uncaptured one."""
+        self.has_truncated_deltas = False
+        """Whether a SynAck or Ack to this address was truncated, so that we don't know all that was sent here."""
 
     @property
     def share(self) -> float:

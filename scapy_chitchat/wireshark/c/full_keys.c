@@ -8,7 +8,7 @@
 
 /* Appends a text, with the `reserved` characters escaped as in a URI. NUL is always escaped, because Wireshark would
  * end the string there. */
-static void append_escaped(wmem_strbuf_t *line, text_t text, const char *reserved)
+static void append_as_in_uri(wmem_strbuf_t *line, text_t text, const char *reserved)
 {
     for (unsigned index = 0; index < text.size; index++) {
         const uint8_t byte = text.bytes[index];
@@ -27,7 +27,7 @@ static void set_section_owner(const reader_t *reader, text_t node_id)
     if (!reader->tree || node_id.size > @LONGEST_OWNER@ || !is_wanted(message, fields))
         return;
     wmem_strbuf_t *owner = wmem_strbuf_new(message->pinfo->pool, "");
-    append_escaped(owner, node_id, "%/");
+    append_as_in_uri(owner, node_id, "%/");
     message->section.owner = wmem_strbuf_get_str(owner);
 }
 
@@ -45,13 +45,13 @@ static void show_full_key(const reader_t *reader, const key_value_op_t *op)
         return;
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, message->section.owner);
     wmem_strbuf_append_c(line, '/');
-    append_escaped(line, op->key, "%=");
+    append_as_in_uri(line, op->key, "%=");
     show_line(reader, field_key_value_op_full_key, line);
     if (DELETES_KEY[op->status]) {
         wmem_strbuf_append(line, " [deleted]");
     } else {
         wmem_strbuf_append_c(line, '=');
-        append_escaped(line, op->value, "");
+        append_as_in_uri(line, op->value, "");
     }
     show_line(reader, field_key_value_op_change, line);
 }

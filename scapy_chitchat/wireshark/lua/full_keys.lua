@@ -11,7 +11,7 @@ local Values = require("values")
 local gsub = string.gsub
 local F, add_generated = Fields.F, Values.add_generated
 
--- Each part escapes the separator that follows it, so that a field has only one reading. Wireshark ends a string at a NUL.
+-- Each part escapes the separator that follows it, so that it's clear where the part ends. Wireshark ends a string at a NUL.
 local ESCAPES = { ["\0"] = "%00", ["%"] = "%25", ["/"] = "%2F", ["="] = "%3D" }
 
 -- Saves the node ID that the keys of a section start with. `section` is reader.section, which only exists if there is a tree.

@@ -5,9 +5,10 @@
 local Constants = require("constants")
 local Values = require("values")
 
-local byte, gmatch, sub = string.byte, string.gmatch, string.sub
+local byte, format, gmatch, gsub, sub = string.byte, string.format, string.gmatch, string.gsub, string.sub
 
 local CHARACTER = "()([^\128-\191][\128-\191]*)" -- its position, and its bytes
+local NOT_ASCII = "[\192-\255][\128-\191]*"
 
 -- `bounds` has the first and last code point of each range (widths.py).
 local function is_among(code_point, bounds)
@@ -19,11 +20,24 @@ local function is_among(code_point, bounds)
   return false
 end
 
-local WIDTHS = Values.memo(function(character)
+local function code_point_of(character)
   local code_point = byte(character) % 2 ^ (7 - #character)
   for index = 2, #character do
     code_point = code_point * 64 + byte(character, index) % 64
   end
+  return code_point
+end
+
+-- Escapes the characters that a terminal doesn't show at all, as in \u{200b}, so that different texts look different.
+local function made_visible(text)
+  return (gsub(text, NOT_ASCII, function(character)
+    local code_point = code_point_of(character)
+    return is_among(code_point, Constants.INVISIBLE) and format("\\u{%x}", code_point)
+  end))
+end
+
+local WIDTHS = Values.memo(function(character)
+  local code_point = code_point_of(character)
   if is_among(code_point, Constants.ZERO_WIDTH) then
     return 0
   end
@@ -32,7 +46,7 @@ end)
 
 local function width_of(text)
   local width = #text
-  for character in gmatch(text, "[\192-\255][\128-\191]*") do
+  for character in gmatch(text, NOT_ASCII) do
     width = width - #character + WIDTHS[character]
   end
   return width
@@ -49,4 +63,4 @@ local function head_of(text, room)
   return text
 end
 
-return { head_of = head_of, width_of = width_of }
+return { head_of = head_of, made_visible = made_visible, width_of = width_of }

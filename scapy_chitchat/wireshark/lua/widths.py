@@ -1,27 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""List the characters that don't take exactly one column of a terminal, since Lua has no Unicode data of its own."""
+"""List the characters that don't take exactly one column of a terminal, since Lua has no Unicode data."""
 
 import unicodedata
 from itertools import chain, groupby
 
-_CODE_POINTS = (range(0x300, 0x20000), range(0xE0000, 0xE0200))
+_CODE_POINTS = (range(0x80, 0x20000), range(0xE0000, 0xE0200))
 """Where the widths vary. Planes 2 and 3 are all ideographs, so they would only take time to check."""
 _IDEOGRAPHIC_PLANES = (0x20000, 0x3FFFF)
 _HANGUL_TAILS = range(0x1160, 0x1200)
 """Vowels and final consonants, which join the letter before them."""
 
 
-def _width(code_point: int) -> int:
-    character = chr(code_point)
-    if unicodedata.category(character) in ("Mn", "Me", "Cf") or code_point in _HANGUL_TAILS:
-        return 0
-    return 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
+def _kind(code_point: int) -> str:
+    category = unicodedata.category(chr(code_point))
+    if category == "Cf":
+        return "INVISIBLE"
+    if category in ("Mn", "Me") or code_point in _HANGUL_TAILS:
+        return "ZERO_WIDTH"
+    return "DOUBLE_WIDTH" if unicodedata.east_asian_width(chr(code_point)) in ("W", "F") else ""
 
 
 def width_ranges() -> dict[str, list[int]]:
     """Return the constants for widths.lua. Each is a sorted list with the first and last code point of each range."""
-    bounds: dict[int, list[int]] = {0: [], 1: [], 2: []}
-    for width, group in groupby(chain(*_CODE_POINTS), _width):
-        code_points = list(group)
-        bounds[width] += [code_points[0], code_points[-1]]
-    return {"ZERO_WIDTH": bounds[0], "DOUBLE_WIDTH": [*bounds[2], *_IDEOGRAPHIC_PLANES]}
+    bounds: dict[str, list[int]] = {"INVISIBLE": [], "ZERO_WIDTH": [], "DOUBLE_WIDTH": []}
+    for kind, group in groupby(chain(*_CODE_POINTS), _kind):
+        if kind:
+            code_points = list(group)
+            bounds[kind] += [code_points[0], code_points[-1]]
+    bounds["DOUBLE_WIDTH"] += _IDEOGRAPHIC_PLANES
+    return bounds

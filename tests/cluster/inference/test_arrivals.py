@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from scapy_chitchat import Cluster, KeyValueOpRecord, decode, read_messages
+from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.records.sections import delta_of
 from tests.support import PCAPS
@@ -89,6 +90,17 @@ def test_most_skips_are_marked_if_the_capture_is_whole_and_messages_arrive_in_or
     marked = marked_skips(tmp_path / "capture.pcap", simulation.captured())
 
     assert len(marked) > len(possible - held) / 2 > 0
+
+
+def test_no_skip_is_marked_once_a_delta_to_that_node_was_truncated():
+    cluster = Cluster(Settings(follow=("readiness", "indexer-1")))
+    messages = list(read_messages(STORY_PCAP))
+    ack = next(m for m in messages if m.frame > 1000 and m.message.type == "Ack" and m.destination == "127.0.0.4:7280")
+    for message in messages:
+        cluster.feed(message)
+        if message is ack:
+            cluster.feed(CapturedMessage(ack.datagram._replace(data=ack.data[:4], cut=True)))
+    assert not any(rung.skipped for step in cluster.followed() for rung in step.rungs)
 
 
 def test_follow_marks_the_node_that_was_never_sent_a_value_and_keeps_its_time():

@@ -7,6 +7,7 @@ Only the order of the times matters, so they are small integers.
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.inference.propagation import Propagation
 from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.records.identity import ChitchatId
 
 OWNER, HEALTHY, DEAD = range(3)
 
@@ -51,3 +52,12 @@ def test_give_up_observer_completes_a_version_as_of_its_last_real_arrival():
     [(subject, spreading)] = propagation.give_up_observer(DEAD, time=9)
     assert (subject, spreading.version) == (OWNER, 1)
     assert (spreading.last, spreading.last_time) == (HEALTHY, 3)
+
+
+def test_version_that_every_observer_has_passed_on_has_propagated_at_once():
+    events = []
+    ids = [ChitchatId(name, 1, "") for name in ("owner", "healthy")]
+    propagation = Propagation(Settings(), "c", ids, lambda *_, **fields: events.append(fields))
+    propagation.passed_on_early(OWNER, HEALTHY, version=1)
+    propagation.watch_version(OWNER, version=1, time=2, observers=[observer(HEALTHY)])
+    assert events == [{"version": 1, "seconds": 0, "first": "healthy", "last": "healthy"}]

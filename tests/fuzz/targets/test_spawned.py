@@ -225,7 +225,13 @@ def after_a_gap():
 @pytest.mark.parametrize("packet", [after_a_gap(), framed(ChitchatAck(delta=sets().delta))], ids=["gap", "Ack"])
 def test_sweep_of_keys_that_a_fresh_node_ignores_says_so(node_command, saved, packet):
     _, _, (warning,) = replay(node_command, saved(mutations_of("delta[1].key", packet)))
-    assert warning.startswith("these mutations didn't test their keys")
+    assert warning.startswith("the sweep didn't test")
+
+
+@pytest.mark.long
+def test_whole_sweep_of_a_suitable_message_has_no_such_warning(node_command, saved):
+    _, _, (error,) = replay(node_command, saved(list(mutations(sets()))))
+    assert error.endswith("messages stopped the node")
 
 
 def test_fill_gaps_is_refused_for_mutations(node_command, saved):
@@ -237,7 +243,7 @@ def test_fill_gaps_is_refused_for_mutations(node_command, saved):
 def test_panic_during_the_start_is_mentioned(node_command, saved, tmp_path):
     panics = script(tmp_path, 'echo "panicked at src/watcher.rs:3:1:"; echo boom\nexec "$@"')
     _, _, (warning,) = replay(panics + node_command, saved([sets()]))
-    assert "that task wasn't tested: boom (src/watcher.rs:3" in warning
+    assert "so it wasn't tested: boom (src/watcher.rs:3" in warning
 
 
 # --- comments ---
