@@ -13,13 +13,15 @@ from scapy.layers.l2 import Ether
 from scapy.packet import Raw
 from scapy.sendrecv import AsyncSniffer, sniff
 from scapy.supersocket import StreamSocket
-from scapy.utils import RawPcapReader, RawPcapWriter, rdpcap, wrpcap
+from scapy.utils import PcapReader, RawPcapReader, RawPcapWriter, rdpcap, wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, read_messages
 from scapy_chitchat.integration.session import BytesSession
+from scapy_chitchat.node.socket_requests import PairingSession
 from tests.support import PCAPS
 from tests.support.call_counts import limit_steps
 from tests.support.capture_files import ETHERNET, pcap_bytes, timed_pcap_bytes
+from tests.support.captures import THREE_NODES_PCAP
 from tests.support.encapsulations import ETHERNET_FRAME
 from tests.support.nested_frames import Header, ipv4_header, joined, pseudowires_in_vlans
 from tests.support.packets import LARGE_SYN, SYN, syn_bytes
@@ -270,3 +272,9 @@ def test_subclass_can_edit_a_packet_before_processing_it():
             return super().process(pkt)
 
     assert sniff(offline=[frame_with(SYN)], session=Redirecting)[0][IP].dst == "10.0.0.9"
+
+
+@pytest.mark.parametrize("make_session", [ChitchatSession, lambda: PairingSession(ChitchatSession)])
+def test_recv_accepts_options_from_a_later_scapy(make_session):
+    with PcapReader(str(THREE_NODES_PCAP)) as reader:
+        assert len(list(make_session().recv(reader, nonblock=True))) == 1

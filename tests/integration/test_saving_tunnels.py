@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tests that a plain ``wrpcap`` keeps the tunneled messages from ``ChitchatSession``, along with the others."""
+
+import pytest
+from scapy.layers.dot11 import Dot11, RadioTap
+from scapy.layers.inet import IP, UDP
+from scapy.layers.l2 import LLC, SNAP, CookedLinux, CookedLinuxV2, Dot1Q, Ether, Loopback, LoopbackOpenBSD
+from scapy.layers.ppp import PPP
+from scapy.layers.vxlan import VXLAN
+from scapy.sendrecv import sniff
+from scapy.utils import wrpcap
+
+from scapy_chitchat import ChitchatSession, read_messages
+from tests.support.capture_files import ETHERNET, pcap_bytes
+from tests.support.encapsulations import ETHERNET_FRAME, ETHERNET_TUNNELS, ethernet, inner_ipv4, inner_ipv6
+
+LINK_LAYERS = {
+    "VLAN": ethernet() / Dot1Q(vlan=5),
+    "cooked": CookedLinux(),
+    "cooked 2": CookedLinuxV2(),
+    "loopback": Loopback(),
+    "OpenBSD loopback": LoopbackOpenBSD(),
+    "PPP": PPP(),
+    "radiotap": RadioTap() / Dot11(type=2) / LLC() / SNAP(),
+}
+
+
+@pytest.fixture(autouse=True)
+def no_address_lookups(monkeypatch):
+    monkeypatch.setattr(
+        "scapy.config.conf.neighbor.resolve", lambda *_: pytest.fail("Scapy has looked up a MAC address")
+    )
+
+
+def saved_sources(folder):
+    packets = sniff(offline=str(folder / "in.pcap"), session=ChitchatSession)
+    wrpcap(str(folder / "out.pcap"), packets)
+    return [message.source for message in read_messages(folder / "out.pcap")]
+
+
+@pytest.mark.parametrize("tunnel", ETHERNET_TUNNELS, ids=lambda tunnel: tunnel.name)
+def test_message_from_each_tunnel_is_saved(tmp_path, tunnel):
+    (tmp_path / "in.pcap").write_bytes(pcap_bytes([ETHERNET_FRAME, tunnel.frame], ETHERNET))
+    assert saved_sources(tmp_path) == ["10.244.1.5:7280", tunnel.source]
+
+
+@pytest.mark.parametrize("inner", [inner_ipv4, inner_ipv6])
+@pytest.mark.parametrize("link", LINK_LAYERS.values(), ids=LINK_LAYERS)
+def test_tunneled_message_is_saved_with_each_link_type(tmp_path, link, inner):
+    tunnel = IP(src="192.0.2.1", dst="192.0.2.2") / UDP(dport=4789) / VXLAN(flags=8) / ethernet()
+    wrpcap(str(tmp_path / "in.pcap"), [link / inner_ipv4(), link / tunnel / inner()])
+    expected = [message.source for message in read_messages(tmp_path / "in.pcap")]
+    assert saved_sources(tmp_path) == expected
+    assert len(expected) == 2
+
+
+def test_ethernet_header_has_nothing_of_the_tunnel_s():
+    tunnel = ethernet() / Dot1Q(vlan=5) / IP(src="192.0.2.1", dst="192.0.2.2") / UDP(dport=4789) / VXLAN(flags=8)
+    packet = ChitchatSession().process(Ether(bytes(tunnel / ETHERNET_FRAME)))
+    assert bytes(packet)[:14] == bytes(12) + b"\x08\x00"
+    assert packet[IP].src == "10.244.1.5"
+    assert packet.comments[0].startswith(b"vxlan")
