@@ -5,15 +5,20 @@ We look at the results in the server's own folder, so that a client's cache can'
 """
 
 import os
+import shutil
 import subprocess
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from scapy.utils import rdpcap, wrpcap
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.folders import locked
 from tests.machines.commands import capturing
+from tests.support.capture_files import write_datagrams
 from tests.support.captures import PCAPS
 from tests.support.commands import run
 from tests.support.packets import SYN
@@ -80,7 +85,7 @@ def share(request):
         mkdir -p {stored} {mounted}
         modprobe -a loop ext4
         truncate -s 100M {folder}/disk
-        mkfs.ext4 -q {folder}/disk
+        mkfs.ext4 -q -m 0 {folder}/disk
         mount -o loop {folder}/disk {stored}
         chmod 777 {stored}
     """)
@@ -187,3 +192,42 @@ def test_ring_wraps_around_and_a_restart_loses_nothing(share, save):
     else:
         assert result.returncode == 0
         assert sum(counts()) >= 4
+
+
+def test_recent_capture_that_is_cut_off_may_have_a_writer_on_another_machine(share):
+    write_datagrams(share.stored / "growing", [SYN] * 2)
+    packets = rdpcap(str(share.stored / "growing"))
+    for packet in packets:
+        packet.time = time.time() + 30  # the guest is slow
+    wrpcap(str(share.stored / "growing"), packets)
+    os.truncate(share.stored / "growing", os.path.getsize(share.stored / "growing") - 1)
+    if share.kind == "bucket":  # rclone remembers what a folder has
+        shutil.copy(share.stored / "growing", share.mounted / "growing-copy")
+    on_share = share.mounted / ("growing-copy" if share.kind == "bucket" else "growing")
+    assert run("read", on_share).returncode == 0
+    assert run("read", share.stored / "growing").returncode == 1
+
+
+@pytest.fixture
+def nearly_full(share):
+    """The share, with room for about 300 KB."""
+    with suppress(OSError), open(share.stored / "filler", "wb", buffering=0) as filler:
+        shell(f"fallocate -l 300K {share.stored}/room")
+        for size in (1 << 20, 1 << 10):
+            with suppress(OSError):
+                while True:
+                    os.posix_fallocate(filler.fileno(), os.fstat(filler.fileno()).st_size, size)
+    (share.stored / "room").unlink()
+    yield share
+    (share.stored / "filler").unlink()
+
+
+def test_capture_that_fills_the_share_fails_and_stays_readable(nearly_full, udp_receiver):
+    share = nearly_full
+    arguments = ["-i", "lo", "--port", udp_receiver.port, "-c", 100, "-w", share.mounted / "full"]
+    result = run_sniff(*arguments, traffic=lambda: udp_receiver.send(*[SYN + bytes(7001)] * 100))
+    assert (result.returncode, "full: " in result.stderr) == (1, True), result.stderr
+    if share.kind == "bucket":  # it only keeps a file that was finished
+        assert not (share.stored / "full").exists()
+    else:
+        assert count_messages(share.stored / "full") > 0

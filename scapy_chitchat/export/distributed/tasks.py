@@ -23,7 +23,7 @@ from scapy_chitchat.export.distributed.capture_parts import CapturePart, Capture
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.exporting import EventFinder
 from scapy_chitchat.export.writer import Writer
-from scapy_chitchat.util.privacy import FOR_EVERYONE
+from scapy_chitchat.util.privacy import FOR_OWNER
 
 _ONE_AT_A_TIME = Lock()
 """A Dask worker may have several threads, but the message caches aren't thread-safe."""
@@ -45,7 +45,7 @@ class Work:
     """The file format, given as its extension."""
     tables: tuple[str, ...]
     settings: Settings
-    permissions: int = field(default=FOR_EVERYONE, repr=False)
+    permissions: int = field(default=FOR_OWNER, repr=False)
     """The permissions of new files. They may change before an export is resumed."""
 
     @property
