@@ -6,6 +6,7 @@ Each test runs in a folder that contains good.pcap, cut.pcap (which ends inside 
 
 import io
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -69,9 +70,11 @@ def test_second_pass_yields_the_same_frames_without_repeating_the_error():
     assert len(errors) == 1
 
 
-def test_cut_off_file_that_may_still_be_growing_is_not_an_error():
-    captures = CaptureSet(["cut*"])  # it has just been written, and the user didn't ask for it by name
-    assert data_of(captures.frames()) == [b"complete"]
+def test_cut_off_file_that_is_still_being_captured_is_not_an_error():
+    Path("live.pcap").write_bytes(pcap_bytes([b"complete", b"cut off"], seconds=int(time.time()))[:-1])
+    captures = CaptureSet(["live.pcap"])
+    with open("live.pcap", "ab"):
+        assert data_of(captures.frames()) == [b"complete"]
     assert not captures.failed
 
 

@@ -152,7 +152,7 @@ def test_state_watch_and_report_show_the_same_figures_for_each_node(unsteady_sta
     headings = "node", "seen alive by", "behind", "phi", "keys"
     in_watch = [tuple(member[heading] for heading in headings) for member in member_table(cluster)]
 
-    rows = member_rows(unsteady_state, cluster.members, unsteady_state.time)
+    rows = member_rows(unsteady_state, cluster.members, unsteady_state.time, "utc")
     in_report = [(row.node_id, row.alive, row.lag, row.phi, row.keys) for row in rows]
     assert sorted(in_watch) == sorted(in_state)
     # The report leaves out earlier generations.

@@ -39,6 +39,7 @@ JSON_COMMANDS = (
     ("timeline", STORY),
     ("follow", "*", EMPTIED_NODES),
     ("follow", "*", "CONTRADICTED"),
+    ("follow", "readiness", STORY),
     ("fuzz generate", "-c", "200"),
     ("probe", "NODE", "--cluster", "prod", "--watch", "0.01"),
     ("replay", "--to", "NODE", "--type", "Syn", "--asap", "--cluster-id", "prod", THREE_NODES),

@@ -27,4 +27,6 @@ def test_known_crate_bugs_cover_the_newest_release():
 
 def test_manual_only_starts_nodes_that_the_example_cluster_builds():
     manual = "".join(page.read_text("utf-8") for page in (ROOT / "docs").rglob("*.md"))
-    assert set(re.findall(r"--version (\d[\d.]*)", manual)) == {NEWEST}
+    full_build = "cargo build --release --manifest-path tests/peer/Cargo.toml"  # this also builds the older releases
+    sections = [section for section in manual.split("\n## ") if full_build not in section]
+    assert set(re.findall(r"--version (\d[\d.]*)", "".join(sections))) == {NEWEST}

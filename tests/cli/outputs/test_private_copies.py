@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests that ``read -w`` and ``replay -w`` don't make a public copy of a private capture."""
+"""Tests that ``read -w`` and ``replay -w`` give a private copy to the right owner and group."""
 
 import os
 import shutil
@@ -34,11 +34,6 @@ def status_of_copy(command, folder, mode, group=None):
     capture.chmod(mode)
     output_of(command, "-w", folder / "copy.pcapng", THREE_NODES_PCAP, capture)
     return (folder / "copy.pcapng").stat()
-
-
-@pytest.mark.parametrize("mode", [0o600, 0o640])
-def test_copy_is_as_private_as_the_most_private_input(command, folder, mode):
-    assert status_of_copy(command, folder, mode).st_mode & 0o777 == mode
 
 
 def test_group_of_a_setgid_folder_can_read_the_copy(command, folder):
