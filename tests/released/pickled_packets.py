@@ -281,11 +281,14 @@ def fuzzed():
     yield "blocks", Chitchat() / ChitchatAck(delta_blocks=[fuzz(Block())])
 
 
+GROUPS = dissected, edited, partial, invalid, crafted, fuzzed
+
+
 def write_samples(folder):
     random.seed(1)
     folder.mkdir(exist_ok=True)
     lines = []
-    for group in (dissected, edited, partial, invalid, crafted, fuzzed):
+    for group in GROUPS:
         for name, packet in group():
             sample = f"{group.__name__}-{name}"
             data = pickle.dumps(packet)

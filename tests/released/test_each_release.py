@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Checks that each kind of file that a release wrote opens whole. The samples are in a folder for each release."""
 
+import io
 import json
+import pickle
 import runpy
 
 import pytest
@@ -11,14 +13,14 @@ from scapy_chitchat.export.exporting import export
 from scapy_chitchat.fuzz import Known, Pause, read_finding
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.findings.finding import write_finding
-from tests.released.pickled_packets import describe
+from tests.released.pickled_packets import GROUPS, describe
 from tests.released.test_pickles import unpickle, without_new_fields
 from tests.support.exports import read_tables
 from tests.support.released import RELEASED_FOLDER
 
-RELEASES = "1.8.1", "2.0.0", "3.0.0"
+RELEASES = "1.8.1", "2.0.0", "3.0.0", "4.0.0"
 FINDINGS = "*-job-runner.rs-104", "allowed-*-Any-sender-can-add-forged-members"
-PICKLES = [RELEASED_FOLDER / release / "pickles" for release in ("2.0.0", "3.0.0")]
+PICKLES = [RELEASED_FOLDER / release / "pickles" for release in RELEASES[1:]]
 """Those of 1.8.1 need a migration, which test_pickles.py tests."""
 
 
@@ -43,6 +45,7 @@ def test_cluster_file_loads(samples):
         "1.8.1": (1799142805028252508, 6),
         "2.0.0": (1799218124109938848, 4),
         "3.0.0": (1799458128839043862, 6),
+        "4.0.0": (1799506538089267954, 7),
     }[samples.name]
     alice = Member("alice", "127.0.0.1:7280", generation_id=generation_id, heartbeat=heartbeat, key_values=keys)
     assert Membership.from_json((samples / "cluster.json").read_bytes()) == Membership("demo", [alice])
@@ -68,7 +71,12 @@ def test_known_file_accepts_the_finding_that_it_lists_and_no_other(samples):
 
 
 def test_corpus_loads(samples):
-    sizes = {"1.8.1": [[156], [241]], "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]], "3.0.0": [[59], [207]]}
+    sizes = {
+        "1.8.1": [[156], [241]],
+        "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]],
+        "3.0.0": [[59], [207]],
+        "4.0.0": [[62], [243]],
+    }
     assert [list(map(len, messages)) for messages in Corpus(samples / "corpus").cases] == sizes[samples.name]
 
 
@@ -91,6 +99,29 @@ def test_pickled_packet_has_the_same_bytes_values_and_findings(folder, row):
 
 
 @pytest.mark.parametrize("name", ["lists", "items", "every-layer", "blocks"])
-def test_pickled_fuzzed_packet_is_still_random(name):
-    packet = unpickle(f"fuzzed-{name}", PICKLES[-1])
+@pytest.mark.parametrize("release", ["3.0.0", "4.0.0"])
+def test_pickled_fuzzed_packet_is_still_random(name, release):
+    packet = unpickle(f"fuzzed-{name}", RELEASED_FOLDER / release / "pickles")
     assert len({bytes(packet) for _ in range(10)}) > 1
+
+
+MODULES_IN_PICKLES = {
+    "conditions", "edits.guards", "errors", "fields", "fuzzing.random_messages", "layers", "packet.wire_packet",
+    "pickling",
+}  # fmt: skip
+"""The modules in wire/ that new pickles name. Once a release has written a name, it has to resolve forever."""
+
+
+def test_new_pickles_only_name_the_modules_that_the_samples_cover():
+    modules = set()
+
+    class Recorder(pickle.Unpickler):
+        def find_class(self, module, name):
+            modules.add(module)
+            return super().find_class(module, name)
+
+    for group in GROUPS:
+        for _, packet in group():
+            Recorder(io.BytesIO(pickle.dumps(packet))).load()
+    ours = {module.removeprefix("scapy_chitchat.wire.") for module in modules if module.startswith("scapy_chitchat")}
+    assert ours == MODULES_IN_PICKLES
