@@ -26,7 +26,7 @@ from scapy_chitchat.fuzz.targets.prober import OBSERVER
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.records.classes import SynAck
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.replay.remote_addresses import named_nodes
+from scapy_chitchat.records.sections import named_nodes
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import run
 from tests.support.fuzzing import sample_finding

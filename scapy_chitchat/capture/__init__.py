@@ -7,13 +7,12 @@ A *frame* is one record in a capture. A *datagram* is the UDP payload and addres
 if IP fragmented it. A *message* is a datagram that looks like chitchat. Reading goes through them in that order:
 
 1. files/ reads the frames of a file, and capture_set.py reads several files as one. sniffing/ yields live frames,
-   and inputs.py makes frames from the packets and messages that a program has in memory.
-2. datagrams.py turns a frame into a UDP datagram. To do that, udp_finder.py skips link layers and tunnels (headers/)
-   and reassembles IP fragments (reassembly.py), gro.py splits datagrams that Linux has coalesced, and duplicates.py
-   drops copies.
+   and in_memory/ makes frames from a program's packets and messages.
+2. datagrams.py turns a frame into a UDP datagram, with the help of udp/. The link layers and tunnels are in headers/.
 3. messages.py selects the datagrams that are messages, and decode_cache.py avoids decoding the same bytes twice.
 
-Most frames of other traffic skip the last two steps, because sieve.py recognizes them at a glance.
+Other traffic, such as TCP, is dropped in one of two places. sieve.py recognizes most of it at a glance, before step 2.
+``_read_ip`` and ``_packet_in_ip_tunnel`` in udp/finder.py drop the rest.
 
 For example, a 4,000-byte SynAck crosses an Ethernet as three frames. ``DatagramReader.read`` returns None for the
 first two and a Datagram for the third. That starts with a chitchat header, so it is yielded as a CapturedMessage, which
@@ -22,6 +21,7 @@ is decoded when someone first asks for its contents.
 A bad frame never raises an error. It is counted (counters.py), so that the user can be told what was lost and why.
 
 Read ``read_messages`` in messages.py first. settings.py configures the steps above, and writing.py writes captures.
+origins/ works out who sent a message, and anonymize/ replaces the names in it.
 """
 
 from scapy_chitchat.capture.capture_set import CaptureSet as CaptureSet
@@ -29,8 +29,9 @@ from scapy_chitchat.capture.counters import Counters, notes
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.capture.datagrams import DatagramReader as DatagramReader
 from scapy_chitchat.capture.files.frame import Frame as Frame
+from scapy_chitchat.capture.files.listing import expand
 from scapy_chitchat.capture.files.reader import CaptureFile as CaptureFile
-from scapy_chitchat.capture.files.sources import CaptureError, expand
+from scapy_chitchat.capture.files.sources import CaptureError
 from scapy_chitchat.capture.files.sources import Source as Source
 from scapy_chitchat.capture.messages import CapturedMessage, read_messages
 from scapy_chitchat.capture.messages import MessageFilter as MessageFilter

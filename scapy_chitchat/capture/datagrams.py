@@ -5,7 +5,7 @@
 message in plain IPv4, whose headers are all read with one ``struct`` call. Every other frame takes the general path,
 which would give the same datagram for the common case too. It has three steps:
 
-1. Find the UDP packet, looking through link layers, VLANs, tunnels and IP fragmentation (udp_finder.py).
+1. Find the UDP packet, looking through link layers, VLANs, tunnels and IP fragmentation (udp/finder.py).
 2. Split the packet if Linux has coalesced several datagrams into it, which is called GRO (gro.py).
 3. Drop duplicates if the caller asked for that (duplicates.py), and build the Datagram.
 
@@ -23,14 +23,14 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.duplicates import Duplicates, FrameSighting, RawEnds
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
-from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
-from scapy_chitchat.capture.reassembly import LossHandler, Reassembler
-from scapy_chitchat.capture.udp_finder import Encapsulation, UdpFinder, UdpPacket
+from scapy_chitchat.capture.udp.duplicates import Duplicates, FrameSighting, RawEnds
+from scapy_chitchat.capture.udp.finder import Encapsulation, UdpFinder, UdpPacket
+from scapy_chitchat.capture.udp.gro import joined_size
+from scapy_chitchat.capture.udp.reassembly import LossHandler, Reassembler
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
@@ -130,7 +130,7 @@ _MAGIC_FIRST_BYTE = MAGIC_BYTES[0]
 _MAGIC_SECOND_BYTE = MAGIC_BYTES[1:]
 """This byte is rare in messages, and one byte is faster to search for than two."""
 _new = tuple.__new__
-"""Creates a NamedTuple in half the time that calling its class takes. Every field must be given, in order."""
+"""Creates a NamedTuple faster than calling its class does. Every field must be given, in order."""
 
 
 class DatagramReader:
@@ -145,7 +145,7 @@ class DatagramReader:
     ) -> None:
         self.counters = counters or Counters()
         self._reassembler = Reassembler(self.counters)
-        self._finder = UdpFinder(self.counters, self._reassembler)
+        self.finder = UdpFinder(self.counters, self._reassembler)
         self._duplicates = Duplicates() if drop_duplicates else None
         self.drops_duplicates = drop_duplicates
         self.previous_frame = NO_FRAME
@@ -184,7 +184,7 @@ class DatagramReader:
                 if has_no_later_magic and payload[0] == _MAGIC_FIRST_BYTE:
                     counters.datagrams += 1
                     self.previous_frame = frame
-                    # Using ``*ends`` below instead of these four names makes reading a message 5 % slower.
+                    # Using ``*ends`` below instead of these four names is measurably slower.
                     source, source_port, destination, destination_port = _ENDPOINTS[raw_ends]
                     fields = (
                         number,
@@ -245,7 +245,7 @@ class DatagramReader:
         if frame.length > len(frame.data):
             counters.cut_frames += 1
         try:
-            udp = self._finder.find(frame, self.previous_frame, kept_frames)
+            udp = self.finder.find(frame, self.previous_frame, kept_frames)
             if udp is not None:
                 return self._read_udp(frame, udp)
         except struct.error, IndexError:

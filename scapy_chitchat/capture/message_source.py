@@ -5,7 +5,9 @@ import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters
+from scapy_chitchat.capture.capture_set import CaptureSet
+from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.capture.messages import CapturedMessage
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.util.units import SECOND

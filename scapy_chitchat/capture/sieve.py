@@ -4,6 +4,10 @@
 The sieve is only a shortcut, so callers don't have to show it every frame. It must leave the counters exactly as
 ``DatagramReader`` and ``MessageFilter`` would, which is why it passes on anything that might be a message, a fragment,
 a tunnel or corrupt, or that might trigger a hint.
+
+``read_datagrams`` calls ``next_frame`` after each frame of other traffic. Once that has dropped a frame, it sets
+``runs.skip``, and the file reader then calls ``skip_run`` on its buffer instead of creating a Frame for each record.
+``next_frame`` unsets it again as soon as a frame may matter. ``runs.until`` is set by ``merged``, never here.
 """
 
 import struct
@@ -24,7 +28,7 @@ from scapy_chitchat.capture.headers.ip_udp import (
 )
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
-from scapy_chitchat.capture.packet_frames import MessageFrame
+from scapy_chitchat.capture.in_memory.packet_frames import MessageFrame
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES
 
@@ -42,6 +46,11 @@ _unpack_udp_in_ipv6 = struct.Struct(">4xH34xHH4x4s").unpack_from
 """Returns the payload length, both ports, and the start of the data."""
 _MIN_IPV4_LENGTH = IPV4_HEADER_SIZE + UDP_HEADER_SIZE
 _UNPACKED_IPV6_SIZE = IPV6_HEADER_SIZE + UDP_HEADER_SIZE + len(VXLAN_START)
+
+# What a frame is. The first two are also its number of UDP datagrams. An enum would be too slow here.
+_NOT_UDP = 0
+_OTHER_UDP = 1
+_MAY_MATTER = -1
 
 
 class Sieve:
@@ -62,8 +71,8 @@ class Sieve:
         """Return the first frame that the reader has to see, or None if there is none. Count the frames before it."""
         for frame in frames:
             size = len(frame.data)
-            datagrams = self._other_datagrams(frame.linktype, frame.data, 0, size)
-            if datagrams is None or type(frame) is MessageFrame:
+            datagrams = self._classify(frame.linktype, frame.data, 0, size)
+            if datagrams == _MAY_MATTER or type(frame) is MessageFrame:
                 self._runs.skip = None
                 return frame
             self._count(1, size, datagrams, frame.length > size)
@@ -76,12 +85,12 @@ class Sieve:
 
         The last one is left for ``next_frame``. Its time is needed if a fragment follows, and it keeps progress moving.
         """
-        other_datagrams = self._other_datagrams
+        classify = self._classify
         frames = size = datagrams = cut_frames = 0
         last_size = last_datagrams = last_is_cut = 0
         for record_at, linktype, start, end, length in records:
-            found = other_datagrams(linktype, buffer, start, end)
-            if found is None:
+            found = classify(linktype, buffer, start, end)
+            if found == _MAY_MATTER:
                 break
             frames += 1
             size += last_size
@@ -105,45 +114,45 @@ class Sieve:
         if cut_frames:
             counters.cut_frames += cut_frames
 
-    def _other_datagrams(self, linktype: int, data: bytes, start: int, end: int) -> int | None:
-        """Return how many UDP datagrams the frame ``data[start:end]`` has (0 or 1), or None if it may be relevant.
+    def _classify(self, linktype: int, data: bytes, start: int, end: int) -> int:
+        """Return what the frame ``data[start:end]`` is: _NOT_UDP, as with TCP, _OTHER_UDP or _MAY_MATTER.
 
         This runs once per frame, so it compares single bytes, which is faster than slicing.
         """
         if linktype not in _OFFSETS:
-            return None
+            return _MAY_MATTER
         type_at, header_size = _OFFSETS[linktype]
         type_at += start
         ip_at = start + header_size
         if ip_at + IPV6_HEADER_SIZE > end:  # IPv4 with a TCP header is just long enough
-            return None
+            return _MAY_MATTER
 
         if data[ip_at] == PLAIN_FIRST_BYTE and (not header_size or (data[type_at] == 0x08 and not data[type_at + 1])):
             protocol = data[ip_at + 9]
             if protocol != PROTOCOL_UDP:
-                return None if protocol in _MAY_CARRY_UDP else 0
+                return _MAY_MATTER if protocol in _MAY_CARRY_UDP else _NOT_UDP
             length, fragment_field, source_port, destination_port, head = _unpack_udp_in_ipv4(data, ip_at)
             if fragment_field & FRAGMENT_BITS or length < _MIN_IPV4_LENGTH:
-                return None
+                return _MAY_MATTER
         elif data[ip_at] >> 4 == 6 and (not header_size or (data[type_at] == 0x86 and data[type_at + 1] == 0xDD)):
             protocol = data[ip_at + 6]
             if protocol != PROTOCOL_UDP:
-                return None if protocol in _MAY_CARRY_UDP else 0
+                return _MAY_MATTER if protocol in _MAY_CARRY_UDP else _NOT_UDP
             if ip_at + _UNPACKED_IPV6_SIZE > end:
-                return None
+                return _MAY_MATTER
             length, source_port, destination_port, head = _unpack_udp_in_ipv6(data, ip_at)
             if length < UDP_HEADER_SIZE:
-                return None
+                return _MAY_MATTER
         elif linktype == ETHERNET and data[type_at : type_at + 2] == _VLAN_ETHERTYPE:
             has_one_tag = data[type_at + _TAG_SIZE : ip_at + _TAG_SIZE] in IP_ETHERTYPES
-            return self._other_datagrams(linktype, data, start + _TAG_SIZE, end) if has_one_tag else None
+            return self._classify(linktype, data, start + _TAG_SIZE, end) if has_one_tag else _MAY_MATTER
         else:
-            return None
+            return _MAY_MATTER
 
         if self._needs_all_udp or source_port in self._ports or destination_port in self._ports:
-            return None
+            return _MAY_MATTER
         learned_ports = self._counters.node_ports
         if source_port in learned_ports or destination_port in learned_ports:
-            return None
+            return _MAY_MATTER
         # The magic number needn't come first, because Linux may have coalesced several signed messages.
-        return None if head == VXLAN_START or data.rfind(MAGIC_BYTES, ip_at, end) >= 0 else 1
+        return _MAY_MATTER if head == VXLAN_START or data.rfind(MAGIC_BYTES, ip_at, end) >= 0 else _OTHER_UDP

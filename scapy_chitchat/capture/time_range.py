@@ -4,14 +4,14 @@
 Resolving a time of day may open the capture files, to find out which days they cover.
 """
 
-import os
 from collections.abc import Sequence
 from math import inf
 from time import time_ns
 
 from scapy_chitchat.capture.files.reader import first_time
+from scapy_chitchat.capture.files.remote import is_remote
 from scapy_chitchat.capture.files.rotated import last_time
-from scapy_chitchat.capture.files.sources import FramesInMemory
+from scapy_chitchat.capture.files.sources import Source, is_pipe
 from scapy_chitchat.util.times import Moment, date_text, parse_moment
 from scapy_chitchat.util.units import DAY, HOUR, MINUTE, SECOND
 
@@ -25,7 +25,7 @@ class TimeRange:
     """
 
     def __init__(
-        self, since: str = "", until: str = "", files: Sequence[str] = (), *, until_option: str = "--until"
+        self, since: str = "", until: str = "", files: Sequence[Source] = (), *, until_option: str = "--until"
     ) -> None:
         """Parse the times; an empty one leaves that end open. Raises ValueError as ``parse_moment`` does.
 
@@ -136,7 +136,7 @@ class TimeRange:
         return f" (the last is at {date_text(self.latest)})" if self.latest < self.start else ""
 
 
-def since_epoch(moment: Moment, first: int, files: Sequence[str] = ()) -> int:
+def since_epoch(moment: Moment, first: int, files: Sequence[Source] = ()) -> int:
     """Return the time in nanoseconds since 1970. ``first`` is the time of the first message.
 
     A time of day means its first occurrence within the captures (``files``), or else the nearest one before or
@@ -149,7 +149,7 @@ def since_epoch(moment: Moment, first: int, files: Sequence[str] = ()) -> int:
     return _nearest_occurrence(moment.nanoseconds, first, files)
 
 
-def _nearest_occurrence(time_of_day: int, first: int, files: Sequence[str]) -> int:
+def _nearest_occurrence(time_of_day: int, first: int, files: Sequence[Source]) -> int:
     """Return the occurrence of a time of day that is closest to the captures, which begin at ``first``.
 
     Say the captures begin on Monday at 16:00, and the user types 10:00. Monday 10:00 is six hours before them. So
@@ -176,16 +176,14 @@ def _occurrence_after(time_of_day: int, start: float) -> float:
     return earliest + (time_of_day - earliest) % DAY
 
 
-def _first_times(files: Sequence[str]) -> dict[str, int]:
+def _first_times(files: Sequence[Source]) -> dict[Source, int]:
     """Return the time of each capture's first frame, in nanoseconds. Pipes are skipped: they can be read only once."""
-
-    times = {file: first_time(file) for file in files if isinstance(file, FramesInMemory) or os.path.isfile(file)}
+    times = {file: first_time(file) for file in files if not is_pipe(file) and not is_remote(file)}
     return {file: int(seconds * SECOND) for file, seconds in times.items() if seconds < inf}
 
 
-def _has_frame_from(files: Sequence[str], time: int) -> bool:
+def _has_frame_from(files: Sequence[Source], time: int) -> bool:
     """Return True if a capture has a frame at ``time`` or later."""
-
     first = _first_times(files)
     newest_first = sorted(first, key=first.__getitem__, reverse=True)
     return any(first[file] >= time or last_time(file) * SECOND >= time for file in newest_first)

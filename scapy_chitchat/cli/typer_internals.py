@@ -56,7 +56,7 @@ class _Unconverted:
 def skip_conversion(parameter: Any) -> None:
     """Make one of typer's options or arguments pass on its value as it was typed.
 
-    Since 0.29, typer converts every value with pydantic, and importing that takes a third of our startup time. We
+    Since 0.29, typer converts every value with pydantic, and importing that would slow down every start. We
     convert our options ourselves (``Option.value_of``), but there is no public way to turn it off.
     """
     with _if_possible:

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.history import Outage
 from scapy_chitchat.diagnosis.incidents import Incident
+from scapy_chitchat.diagnosis.outage.history import Outage
 from scapy_chitchat.diagnosis.problem import Problem
 
 

@@ -88,7 +88,7 @@ def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:
     severity = _incident_severity(main, episodes, spans)
 
     is_ongoing = any(episode.until is None for episode in episodes)
-    # One rollout has a span for each node, so outages.py decides whether exits are likely to continue.
+    # One rollout has a span for each node, so outage/ decides whether exits are likely to continue.
     are_repeated_exits = main.kind in ("restarted", "removed") and bool(main.spans)
     will_recur = severity != "note" and not are_repeated_exits and is_likely_to_recur(spans, now)
     _, last_end = spans[-1]

@@ -15,7 +15,7 @@ from scapy_chitchat.fuzz.strategies.draw import EDGE_TEXTS
 from scapy_chitchat.net.addresses import ADDRESS_SIZES
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.codec import DecodeError, decode
-from scapy_chitchat.replay.gate import is_from_network, is_unsafe_case
+from scapy_chitchat.replay.safety.gate import is_from_network, is_unsafe_case
 from scapy_chitchat.util.units import MILLISECOND
 from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
 from scapy_chitchat.wire.edits.frame_lengths import is_layer

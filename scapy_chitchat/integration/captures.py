@@ -10,6 +10,7 @@ from typing import Any
 
 from scapy.config import conf
 from scapy.packet import Packet, Raw
+from scapy.sendrecv import debug
 from scapy.supersocket import SuperSocket
 from scapy.utils import EDecimal
 
@@ -53,16 +54,25 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
 
     @staticmethod
     def _dissect(frame: Frame, layer: type[Packet]) -> Packet:
-        try:
-            packet = layer(frame.data)
-        except Exception:  # as in Scapy's own readers; otherwise sniff() would skip the rest of the file
-            packet = Raw(frame.data)
-        packet.time = EDecimal(Decimal(frame.time).scaleb(-frame.decimals))
-        packet.wirelen = frame.length
-        return packet
+        seconds = EDecimal(Decimal(frame.time).scaleb(-frame.decimals))
+        return dissected(layer, frame.data, time=seconds, wirelen=frame.length)
 
     def close(self) -> None:
         """Close the capture, unless the caller opened the file."""
         if not self.closed:
             self.closed = True
             self._capture.close()
+
+
+def dissected(layer: type[Packet], data: bytes, **attributes: Any) -> Packet:
+    """Return a frame as a packet with these attributes. Errors are handled as in Scapy's own sockets."""
+    try:
+        packet = layer(data)
+    except Exception:
+        if conf.debug_dissector:
+            debug.crashed_on = (layer, data)
+            raise
+        packet = conf.raw_layer(data)
+    for name, value in attributes.items():
+        setattr(packet, name, value)
+    return packet

@@ -10,11 +10,10 @@ from typing import Any, NamedTuple
 from scapy.config import conf
 from scapy.data import MTU
 from scapy.packet import Packet
-from scapy.sendrecv import debug
 from scapy.supersocket import SuperSocket
 from scapy.utils import EDecimal, PcapNgReader, PcapReader
 
-from scapy_chitchat.integration.captures import CaptureSocket
+from scapy_chitchat.integration.captures import CaptureSocket, dissected
 
 
 class RawFrame(NamedTuple):
@@ -51,7 +50,7 @@ def _from_live_socket(sock: Any, size: int = MTU) -> RawFrame | None:
     if not layer or not data:
         return None
     seconds = timestamp or time.time()
-    return RawFrame(layer, data, float(seconds), None, partial(_dissected, layer, data, time=seconds))
+    return RawFrame(layer, data, float(seconds), None, partial(dissected, layer, data, time=seconds))
 
 
 def _from_pcap(reader: Any, size: int) -> RawFrame:
@@ -60,7 +59,7 @@ def _from_pcap(reader: Any, size: int) -> RawFrame:
     ticks = record.sec * 10**decimals + record.usec
 
     def dissect() -> Packet:
-        return _dissected(reader.LLcls, data, time=EDecimal(Decimal(ticks).scaleb(-decimals)), wirelen=record.wirelen)
+        return dissected(reader.LLcls, data, time=EDecimal(Decimal(ticks).scaleb(-decimals)), wirelen=record.wirelen)
 
     return RawFrame(reader.LLcls, data, ticks / 10**decimals, record.wirelen, dissect)
 
@@ -72,7 +71,7 @@ def _from_pcapng(reader: Any, size: int) -> RawFrame:
     seconds = time.time() if ticks is None else ticks / block.tsresol
 
     def dissect() -> Packet:
-        return _dissected(
+        return dissected(
             layer,
             data,
             time=seconds if ticks is None else EDecimal(ticks) / block.tsresol,
@@ -98,17 +97,3 @@ _FILE_RECEIVERS: dict[type, Callable[..., RawFrame]] = {
     CaptureSocket: _from_capture_socket,
 }
 """These don't apply to subclasses, which may change the packets."""
-
-
-def _dissected(layer: type[Packet], data: bytes, **attributes: Any) -> Packet:
-    """Return a frame as a packet with these attributes. Errors are handled as in Scapy's own sockets."""
-    try:
-        packet = layer(data)
-    except Exception:
-        if conf.debug_dissector:
-            debug.crashed_on = (layer, data)
-            raise
-        packet = conf.raw_layer(data)
-    for name, value in attributes.items():
-        setattr(packet, name, value)
-    return packet

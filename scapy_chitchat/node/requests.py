@@ -108,3 +108,9 @@ def next_datagram(opened: socket.socket, until: float) -> bytes | None:
         with suppress(TimeoutError, ConnectionRefusedError):
             return opened.recv(LARGEST_DATAGRAM)
     return None
+
+
+def cluster_id_in(data: bytes) -> str | None:
+    """Return the cluster ID of a Syn, or None if ``data`` is anything else."""
+    message = try_decode(data)
+    return message.cluster_id if isinstance(message, Syn) else None

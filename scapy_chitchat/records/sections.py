@@ -109,3 +109,11 @@ def with_ids[AnyMessage: Message](message: AnyMessage, new: Callable[[ChitchatId
         renamed = (section.about(new(id_of(section.node))) for section in sections(message.delta))
         changes["delta"] = joined(renamed)
     return structs.replace(message, **changes)
+
+
+def named_nodes(message: Message | None) -> list[ChitchatId]:
+    """Return the nodes in a message's digest, delta and other fields, in that order; an empty list for None."""
+    nodes = [*map(id_of, digest_of(message)), *(id_of(item) for item in delta_of(message) if type(item) is NodeOp)]
+    if node := body_id_of(message):
+        nodes.append(node)
+    return nodes

@@ -15,7 +15,7 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, 
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, keys_of, sections
-from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED
+from scapy_chitchat.replay.safety.remote_addresses import LARGEST_DECODED
 
 
 class VersionHistory:

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Helpers that know nothing of chitchat, networks or Scapy.
+"""Helpers that any command-line program might need. They know nothing of messages, captures or Scapy.
 
-Read text.py first: it makes text from messages safe to print. signals.py handles the signals of all commands,
-output_files.py writes files completely or not at all, privacy.py decides who may read them, and workers.py spreads work
-over processes. closed_output.py and reader_watch.py deal with a pipe whose reader has gone.
+Read text.py first: it makes untrusted text safe to print. outputs/ writes files and pipes, signals.py handles the
+signals of all commands, and workers.py spreads work over processes. programs.py finds Wireshark's programs and tcpdump.
 """

@@ -13,7 +13,7 @@ Apart from annotations, the modules on each line only import from the lines belo
     items/                               helpers for the items in lists
     fields.py, field_contract.py         the types of fields
     conditions.py, encoding/             when a field is sent, and the bytes of headers and streams
-    protocol.py, errors.py               the protocol's numbers, and what can go wrong
+    protocol.py, errors.py, slots.py     the protocol's numbers, what can go wrong, and a packet's own attributes
 
 The problem
 -----------

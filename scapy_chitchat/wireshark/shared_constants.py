@@ -4,7 +4,7 @@
 from scapy_chitchat.wireshark.lua.source import LuaValue
 
 LIMITS: dict[str, LuaValue] = {
-    # Pairing. The rules are at the top of lua/pairing.lua.
+    # Pairing. The rules are at the top of lua/pairing/pairing.lua.
     #
     # Seconds within which messages count as one burst. Too low splits a gossip round, or a nearby node's answer from
     # its request. Too high makes unrelated requests candidates for the same answer.
@@ -32,7 +32,7 @@ LIMITS: dict[str, LuaValue] = {
     # The same for a silent node. This is short so that one dropped frame can't hide a dead node.
     "GAP_SILENCE_WINDOW": 3.5,
     #
-    # Naming. The rules are at the top of lua/names.lua.
+    # Naming. The rules are at the top of lua/nodes/names.lua.
     #
     # Seconds without a digest after which an address may have a new owner. Too low loses names in truncated captures,
     # and too high gives a new node the name of the old one.

@@ -39,9 +39,8 @@ def data_of(frames):
 
 def generator_source(*, can_be_read_again=False, later_captures=()):
     """Return what ``read_messages`` makes of a generator that yields one packet, and then some paths."""
-    source = GeneratorSource("packets")
-    source.frames = [Frame(number=1, time=0, decimals=6, linktype=RAW_IP, data=b"generated", length=9)]
-    source.can_be_read_again = can_be_read_again
+    frames = [Frame(number=1, time=0, decimals=6, linktype=RAW_IP, data=b"generated", length=9)]
+    source = GeneratorSource("packets", frames, can_be_read_again=can_be_read_again)
     source.later_captures = list(later_captures)
     return source
 

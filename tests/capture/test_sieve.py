@@ -77,7 +77,7 @@ def capture_of(file_format, packets, linktype=files.RAW_IP):
 def test_sieve_changes_no_message_error_or_counter(tmp_path, history_of, seed):
     rng = random.Random(f"{history_of.__name__} {seed}")
     arguments = write_mixed_captures(rng, tmp_path, 250), rng.choice(OPTIONS), rng.random() < 0.2
-    with patch("scapy_chitchat.capture.files.sources.CHUNK", rng.choice((300, 5000, 10**6))):  # runs end with a buffer
+    with patch("scapy_chitchat.capture.files.feed.CHUNK", rng.choice((300, 5000, 10**6))):  # runs end with a buffer
         fast = history_of(*arguments)
         with without_sieve():
             general = history_of(*arguments)

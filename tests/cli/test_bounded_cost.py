@@ -196,7 +196,7 @@ def test_contents_of_strings_add_little_to_probe(udp_receiver):
         def ask(line, _request, _timeout, merge_datagram):
             return merge_datagram(next(remaining), line.address)
 
-        with patch("scapy_chitchat.node.probe.ask", ask):
+        with patch("scapy_chitchat.node.probing.probe.ask", ask):
             result = commands.run("probe", udp_receiver.endpoint, "--cluster-id", "c", "--watch", 0, "--key", "*")
         assert result.returncode == 0, result.stderr
         assert LAST_KEY in result.stdout

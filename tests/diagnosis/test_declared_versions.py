@@ -13,13 +13,13 @@ from tests.support import ROOT
 BLAMING_V1 = [
     ("scapy_chitchat/cluster/traffic/requests.py", "is_v1_syn=is_syn and request.version > 0"),
     ("scapy_chitchat/cluster/inference/loss_accounting.py", "doesn't support protocol V1"),
-    ("scapy_chitchat/diagnosis/links.py", "never for a V1 Syn"),
-    ("scapy_chitchat/diagnosis/link_wording.py", "These Syns use protocol V1"),
+    ("scapy_chitchat/diagnosis/finders/links.py", "never for a V1 Syn"),
+    ("scapy_chitchat/diagnosis/finders/link_wording.py", "These Syns use protocol V1"),
     ("scapy_chitchat/analysis/conditions/faults.py", "ignores V1"),
     ("scapy_chitchat/export/schema.py", "protocol V1 may be the reason"),
-    ("scapy_chitchat/node/probe.py", "those older than 0.12 only support V0"),
-    ("scapy_chitchat/node/probe.py", "nodes older than 0.12 only support V0, and a node"),
-    ("scapy_chitchat/replay/summary.py", "if it is older than 0.12, add --protocol 0"),
+    ("scapy_chitchat/node/probing/probe.py", "those older than 0.12 only support V0"),
+    ("scapy_chitchat/node/probing/probe.py", "nodes older than 0.12 only support V0, and a node"),
+    ("scapy_chitchat/replay/results/summary.py", "if it is older than 0.12, add --protocol 0"),
     ("dashboards/alerts.yml", "cannot read protocol V1"),
     ("docs/reference/diagnosis.md", "ignores the V1 Syns"),
 ]

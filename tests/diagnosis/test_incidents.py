@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from scapy_chitchat.cluster.inference.split import Split
 from scapy_chitchat.diagnosis.episode import Episode, Suggestion, Words
-from scapy_chitchat.diagnosis.finders import splits
+from scapy_chitchat.diagnosis.finders.catalog import splits
 from scapy_chitchat.diagnosis.incident_wording import describe
 from scapy_chitchat.diagnosis.incidents import incidents_of
 from scapy_chitchat.util.units import SECOND

@@ -17,7 +17,7 @@ from scapy.utils import PcapReader, RawPcapReader, RawPcapWriter, rdpcap, wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, read_messages
 from scapy_chitchat.integration.session import BytesSession
-from scapy_chitchat.node.socket_requests import PairingSession
+from scapy_chitchat.integration.socket_requests import PairingSession
 from tests.support import PCAPS
 from tests.support.call_counts import limit_steps
 from tests.support.capture_files import ETHERNET, pcap_bytes, timed_pcap_bytes

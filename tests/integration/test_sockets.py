@@ -5,10 +5,12 @@ The sockets and the kernel's counters are mocks, so these tests don't need root.
 """
 
 import socket
+import struct
 from ctypes import Structure, c_uint
 from unittest.mock import Mock, sentinel
 
 import pytest
+from scapy.config import conf
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import Ether
@@ -131,6 +133,13 @@ def test_capture_socket_continues_after_a_frame_that_scapy_cannot_dissect(tmp_pa
     frame = bytes(ether() / IP() / UDP(sport=7280, dport=7280) / SYN)
     (tmp_path / "in.pcap").write_bytes(pcap_bytes([frame, b"short", frame], linktype=1))
     assert list(map(bytes, sniff(opened_socket=CaptureSocket(tmp_path / "in.pcap")))) == [frame, b"short", frame]
+
+
+def test_capture_socket_lets_the_error_through_if_scapy_is_told_to(tmp_path, monkeypatch):
+    monkeypatch.setattr(conf, "debug_dissector", True)
+    (tmp_path / "in.pcap").write_bytes(pcap_bytes([b"short"], linktype=1))
+    with CaptureSocket(tmp_path / "in.pcap") as sock, pytest.raises(struct.error):
+        sock.recv()
 
 
 def test_capture_socket_closes_at_the_end_of_a_with_block():

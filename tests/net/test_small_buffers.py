@@ -11,7 +11,7 @@ from scapy_chitchat import GossipSocket, encode
 from scapy_chitchat.net import udp
 from scapy_chitchat.records.classes import SynAck
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
-from scapy_chitchat.replay.summary import summary_lines
+from scapy_chitchat.replay.results.summary import summary_lines
 from tests.support.packets import syn_bytes, syn_layers
 from tests.support.replaying import write_messages
 from tests.support.systems import needs_linux

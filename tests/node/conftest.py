@@ -22,7 +22,7 @@ def probe_fake_node(monkeypatch, udp_receiver):
                     return reply
             return None
 
-        monkeypatch.setattr("scapy_chitchat.node.probe.ask", ask)
+        monkeypatch.setattr("scapy_chitchat.node.probing.probe.ask", ask)
         return probe(udp_receiver.endpoint, "c", **options)
 
     return probe_fake_node

@@ -30,9 +30,9 @@ from scapy_chitchat import (
     SetMaxVersionOp,
     decode,
 )
+from scapy_chitchat.integration.gossip_socket import GossipSocket
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am
-from scapy_chitchat.node.gossip_socket import GossipSocket
 from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 from tests.support.packets import EMPTY_ACK, syn_bytes, syn_layers

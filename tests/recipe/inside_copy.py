@@ -201,7 +201,11 @@ def probed_versions(answered_versions, **options):
         answer = records.SynAck(version, digest=(records.NodeDigest("a", 1, "127.0.0.1:9", 1, 0, 0),))
         return merge_datagram(encode(answer), line.address) if is_first_answer else None
 
-    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.probe.ask", ask), contextlib.suppress(ProbeError):
+    with (
+        UdpReceiver() as node,
+        mock.patch("scapy_chitchat.node.probing.probe.ask", ask),
+        contextlib.suppress(ProbeError),
+    ):
         probe(node.endpoint, "c", **options)
     return requests
 
@@ -215,7 +219,7 @@ def versions_asked_after_a_late_answer():
         answer = records.SynAck(1, digest=(records.NodeDigest("a", 1, "127.0.0.1:9", 1, 0, 0),))
         return merge_datagram(encode(answer), line.address) if 2 in requests else None
 
-    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.probe.ask", ask):
+    with UdpReceiver() as node, mock.patch("scapy_chitchat.node.probing.probe.ask", ask):
         probe(node.endpoint, "c", watch=0.001)
     return set(requests[requests.index(2) + 1 :])
 

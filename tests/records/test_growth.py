@@ -8,7 +8,7 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.capture.sniffing.decompression_budget import without_oversized
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, Syn, SynAck
 from scapy_chitchat.records.outlines import outline
-from scapy_chitchat.replay.gate import names_elsewhere
+from scapy_chitchat.replay.safety.gate import names_elsewhere
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 from tests.records.samples import decode_error
 from tests.support.capture_files import write_datagrams

@@ -9,7 +9,7 @@ USE_RECORDS = f"""
 import sys
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster
-from scapy_chitchat.node.probe import probe
+from scapy_chitchat.node.probing.probe import probe
 from scapy_chitchat.records.checks import findings
 from scapy_chitchat.records.codec import decode, encode
 

@@ -8,7 +8,8 @@ import pytest
 from scapy_chitchat import read_messages, replay_captures
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.replay import clock as replay_clock
-from scapy_chitchat.replay import player, to_interface, to_node
+from scapy_chitchat.replay import player
+from scapy_chitchat.replay.channels import to_interface, to_node
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.releases import NEWEST
 from tests.support.replaying import FreshNode, mock_node, write_captured, write_messages

@@ -69,7 +69,9 @@ def test_repeated_to_warns_that_only_the_last_node_is_used(tmp_path):
 
 
 def test_replay_to_remote_address_without_allow_remote_exits_2(short_capture, monkeypatch):
-    monkeypatch.setattr("scapy_chitchat.replay.to_node.connected_to", lambda _: pytest.fail("a socket was opened"))
+    monkeypatch.setattr(
+        "scapy_chitchat.replay.channels.to_node.connected_to", lambda _: pytest.fail("a socket was opened")
+    )
     result = run("replay", "--to", "192.0.2.1:7280", short_capture)
     assert result.returncode == 2
     assert "--allow-remote" in result.stderr
@@ -117,8 +119,8 @@ def test_pause_of_centuries_is_announced_and_can_be_interrupted(udp_receiver, tm
     ],
 )
 def test_replay_announces_a_long_pause(mock_address, tmp_path, clock, monkeypatch, options, expected_pauses):
-    monkeypatch.setattr("scapy_chitchat.replay.to_node.ToNode.wait", lambda _, seconds: clock.sleep(seconds))
-    monkeypatch.setattr("scapy_chitchat.replay.to_node.ToNode.send", lambda *_: None)
+    monkeypatch.setattr("scapy_chitchat.replay.channels.to_node.ToNode.wait", lambda _, seconds: clock.sleep(seconds))
+    monkeypatch.setattr("scapy_chitchat.replay.channels.to_node.ToNode.send", lambda *_: None)
     result = run("replay", "--to", mock_address, *options, write_syns_at(tmp_path / "in.pcapng", 0, 59, 59 + 3660))
     assert re.findall(r"due in (\S+); --max-gap", result.stderr) == expected_pauses
     assert "3 messages" in result.stdout

@@ -13,9 +13,10 @@ from scapy_chitchat import encode, replay_captures
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import Ack, Syn
-from scapy_chitchat.replay import Choice, Messages, Pace, Rewriting, Tally, ToFile, ToNode, node_status, summary
-from scapy_chitchat.replay.guards import NOT_ITS_CLUSTER
+from scapy_chitchat.replay import Choice, Messages, Pace, Rewriting, Tally, ToFile, ToNode
+from scapy_chitchat.replay.results import node_status, summary
 from scapy_chitchat.replay.runs import Replay
+from scapy_chitchat.replay.safety.held_back import NOT_ITS_CLUSTER
 from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import error_of

@@ -12,7 +12,7 @@ import pytest
 from scapy.layers.inet import IP, UDP
 
 from scapy_chitchat import CaptureError, Chitchat, read_messages, replay_captures
-from scapy_chitchat.capture import inputs
+from scapy_chitchat.capture.in_memory import inputs
 from scapy_chitchat.replay import Choice, Rewriting, ToNode
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.packets import syn_bytes, syn_layers

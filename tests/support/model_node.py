@@ -2,7 +2,7 @@
 """A fast model of how a real node stores other members' keys and passes them on.
 
 It follows the rules in docs/reference/protocol-details.md and shares no logic with the package. The long test in
-tests/node/test_edit_scripts.py checks it against real nodes after every handshake.
+tests/node/versioning/test_edit_scripts.py checks it against real nodes after every handshake.
 """
 
 from collections.abc import Sequence

@@ -11,7 +11,9 @@ from tempfile import gettempdir
 
 import pytest
 
-from scapy_chitchat.diagnosis import incidents, links, outage_damage, repeated_exits, roles
+from scapy_chitchat.diagnosis import incidents
+from scapy_chitchat.diagnosis.finders import links
+from scapy_chitchat.diagnosis.outage import damage, repeated_exits, roles
 from tests.support.trust.stories import FAULTS, ShortFaultsStory, Story
 from tests.support.trust.trial import try_seed
 
@@ -59,7 +61,7 @@ def never_merge(episodes):
 
 PLANTED_BUGS = {
     "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),  # no role is ever without a node
-    "verdict without a fault": (3, outage_damage, "_LONG_OUTAGE", 0),  # even a normal rollout takes too long
+    "verdict without a fault": (3, damage, "_LONG_OUTAGE", 0),  # even a normal rollout takes too long
     "many entries": (138, incidents, "_group_by_fault", never_merge),
     "never ends": (35, repeated_exits, "is_likely_to_recur", lambda *_: True),
     "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),  # it's always the answers that are lost

@@ -7,7 +7,7 @@ from typing import BinaryIO, NamedTuple
 
 import pytest
 
-from scapy_chitchat.util.closed_output import DiscardingWriter
+from scapy_chitchat.util.outputs.closed_output import DiscardingWriter
 
 
 class Pipe(NamedTuple):

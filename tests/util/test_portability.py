@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from scapy_chitchat.util import shell
-from scapy_chitchat.util.output_files import write_whole
+from scapy_chitchat.util.outputs.files import write_whole
 
 
 def test_write_whole_keeps_the_inode_where_it_cannot_copy_attributes(tmp_path, monkeypatch):

@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from scapy_chitchat.capture.files.sources import expand
+from scapy_chitchat.capture.files.listing import expand
 from scapy_chitchat.cli.options.preloading import preload
 from scapy_chitchat.util import shell
 from tests.support.systems import needs_unix

@@ -26,7 +26,8 @@ def ack_with_keys(node_id, count):
 
 def run_lua(program):
     """Return the numbers that a program prints. It can require the dissector's handwritten modules."""
-    setup = f"package.path = [[{LUA_FOLDER}/?.lua]]\n"
+    folders = {path.parent for path in LUA_FOLDER.rglob("*.lua")}
+    setup = f"package.path = [[{';'.join(f'{folder}/?.lua' for folder in folders)}]]\n"
     result = subprocess.run(["lua5.4", "-"], input=setup + program, capture_output=True, text=True)
     assert result.stderr == ""
     return [int(number) for number in result.stdout.split()]

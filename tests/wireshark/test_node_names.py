@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests which nodes the dissector names as the source and destination of a message. See lua/names.lua for the rules.
+"""Tests which nodes the dissector names as the source and destination of a message.
 
+The rules are in lua/nodes/names.lua.
 The nodes a, b and c advertise the addresses A, B and C. An empty name means that the dissector doesn't know.
 """
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests how both dissectors link responses to requests. The numbered rules are at the top of lua/pairing.lua.
+"""Tests how both dissectors link responses to requests. The numbered rules are at the top of lua/pairing/pairing.lua.
 
 Each story is a small capture, with one line per frame::
 

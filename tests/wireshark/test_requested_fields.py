@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests the fast path that the dissector takes when the packet details aren't displayed (lua/cache.lua).
+"""Tests the fast path that the dissector takes when the packet details aren't displayed (lua/reading/cache.lua).
 
 It then only builds the fields that a column or a filter asks for. They must have the same values as in the full tree.
 """

@@ -21,7 +21,7 @@ from scapy_chitchat.wire.encoding.stream import decompress_leniently, ffi, lib
 from tests.support import ROOT
 from tests.support.programs import skip_unless_installed
 
-ZSTD_LUA = ROOT / "scapy_chitchat" / "wireshark" / "lua" / "zstd.lua"
+ZSTD_LUA = ROOT / "scapy_chitchat" / "wireshark" / "lua" / "zstd" / "zstd.lua"
 DRIVER = Path(__file__).with_name("zstd_driver.lua")
 MAIN_INTERPRETERS = [
     "lua5.2",  # only has floating-point numbers

@@ -10,8 +10,8 @@ from scapy_chitchat.analysis.conditions.status import Condition, Span, Status
 from scapy_chitchat.cluster.nodes.liveness_rules import pause_threshold
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.history import Outage
-from scapy_chitchat.diagnosis.readiness import SLOW_START
+from scapy_chitchat.diagnosis.finders.readiness import SLOW_START
+from scapy_chitchat.diagnosis.outage.history import Outage
 
 _HEALTHY = Status(Condition.HEALTHY, "healthy")
 _LIVE = Status(Condition.HEALTHY, "live", "its readiness isn't in the capture")

@@ -16,6 +16,7 @@ from itertools import starmap
 from math import inf
 from typing import NamedTuple
 
+from scapy_chitchat.capture.files.feed import Feed
 from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.capture.files.host_order import TO_LITTLE_ENDIAN
 from scapy_chitchat.capture.files.pcapng_options import (
@@ -32,7 +33,7 @@ from scapy_chitchat.capture.files.pcapng_options import (
     read_options,
 )
 from scapy_chitchat.capture.files.runs import Record
-from scapy_chitchat.capture.files.sources import CaptureError, Feed
+from scapy_chitchat.capture.files.sources import CaptureError
 
 LARGEST_BLOCK = 1 << 27
 """A block that claims to be larger than this many bytes means that the file is corrupt."""
@@ -95,7 +96,7 @@ _UNKNOWN_DROP_COUNT = 0xFFFF
 END_OF_OPTIONS = bytes(4)
 NO_REMARKS = Remarks(b"", b"", b"")
 _new = tuple.__new__
-"""Creates a NamedTuple in half the time that calling its class takes."""
+"""Creates a NamedTuple faster than calling its class does."""
 
 
 class _Interface(NamedTuple):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Defines the formats of IP and UDP headers, for udp_finder.py and datagrams.py.
+"""Defines the formats of IP and UDP headers, for udp/finder.py and datagrams.py.
 
 Each ``struct`` format is written with one piece per header field. An ``x`` skips a field that we don't need.
 """

@@ -13,9 +13,9 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
-from scapy_chitchat.capture.reassembly import Payload, Piece
 from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter, SkippedFrame
-from scapy_chitchat.capture.udp_finder import PacketId, UdpFinder, UdpPacket
+from scapy_chitchat.capture.udp.finder import PacketId, UdpFinder, UdpPacket
+from scapy_chitchat.capture.udp.reassembly import Payload, Piece
 from scapy_chitchat.net.filter_expression import Expression
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from scapy_chitchat.wire.encoding.headers import MAGIC_BYTES

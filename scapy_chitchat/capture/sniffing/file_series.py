@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from functools import cache
 from glob import escape, glob
 
+from scapy_chitchat.capture.files.protected_outputs import check_replaceable
 from scapy_chitchat.capture.sniffing.live_file import is_foreign
 from scapy_chitchat.capture.sniffing.periods import Periods
-from scapy_chitchat.util.protected_outputs import check_replaceable
 
 
 class FileSeries:

@@ -18,11 +18,11 @@ import os
 from math import inf
 from typing import NamedTuple
 
+from scapy_chitchat.capture.files.protected_outputs import check_replaceable
 from scapy_chitchat.capture.files.reader import first_time
 from scapy_chitchat.capture.sniffing.file_series import FileSeries, possibly_existing
 from scapy_chitchat.capture.sniffing.live_file import has_other_linktype, is_damaged
 from scapy_chitchat.capture.sniffing.periods import Periods
-from scapy_chitchat.util.protected_outputs import check_replaceable
 
 
 class Start(NamedTuple):

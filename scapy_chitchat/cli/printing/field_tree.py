@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Formats all the fields of a message for ``-v``, exactly as Scapy's ``show()`` does, but several times as fast.
+"""Formats all the fields of a message for ``-v``, exactly as Scapy's ``show()`` does, but faster.
 
 Scapy creates a styling function for every name and value that it prints. We style the names once per layer instead.
 This only has to handle freshly dissected messages, whose values never take more than one line.

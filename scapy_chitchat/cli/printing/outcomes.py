@@ -12,7 +12,7 @@ import msgspec
 
 from scapy_chitchat.cli.printing.message_formats import key_value_line
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
-from scapy_chitchat.replay.outcomes import MessageOutcome
+from scapy_chitchat.replay.results.outcomes import MessageOutcome
 from scapy_chitchat.util.text import counted, harmless_json, one_line, printable
 from scapy_chitchat.wire.encoding.headers import type_of
 

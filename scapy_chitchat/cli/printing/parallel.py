@@ -23,10 +23,10 @@ from functools import partial
 from typing import NamedTuple, TextIO
 
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, Frame
-from scapy_chitchat.capture.address_owners import AddressOwners, Names
-from scapy_chitchat.capture.cluster_ids import ClusterFinder
 from scapy_chitchat.capture.datagrams import bundled, unbundled
-from scapy_chitchat.capture.owner_clues import Clues, clues_in
+from scapy_chitchat.capture.origins.address_owners import AddressOwners, Names
+from scapy_chitchat.capture.origins.cluster_ids import ClusterFinder
+from scapy_chitchat.capture.origins.owner_clues import Clues, clues_in
 from scapy_chitchat.capture.time_range import TimeRange
 from scapy_chitchat.cli.common import complain, hush_scapy, prepare_streams, worker_errors
 from scapy_chitchat.cli.options.message_filters import Selection

@@ -10,9 +10,9 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from scapy_chitchat.capture import CaptureSet
 from scapy_chitchat.capture.files.sources import is_pipe
 from scapy_chitchat.cli.common import complain
-from scapy_chitchat.util.closed_output import run_closed_output_action
-from scapy_chitchat.util.output_files import descriptor_of
-from scapy_chitchat.util.reader_watch import watching_reader
+from scapy_chitchat.util.outputs.closed_output import run_closed_output_action
+from scapy_chitchat.util.outputs.files import descriptor_of
+from scapy_chitchat.util.outputs.reader_watch import watching_reader
 from scapy_chitchat.util.signals import press_ctrl_c
 from scapy_chitchat.util.waiting import is_other_end_closed
 

@@ -58,7 +58,7 @@ def digest_size(syn_ack: CapturedMessage) -> int:
     length = len(syn_ack.data)
     if length < _LARGE_SYN_ACK:
         return length
-    # Avoid ``syn_ack.message``, which would keep the records in memory at ten times the message's size.
+    # Avoid ``syn_ack.message``, which would keep the records in memory, at many times the message's size.
     record = decode(syn_ack.data, limit=syn_ack.limit)
     assert isinstance(record, SynAck)
     return len(encode(Syn(record.version, digest=record.digest)))
@@ -156,7 +156,7 @@ class Roster(dict[tuple[str, int, str], int]):
 _MAX_SECTIONS = 20_000
 """The size of the cache of sections. It is emptied when it is full."""
 _MAX_BYTES = 1 << 21
-"""The same limit in encoded bytes. The decoded sections take about ten times as much memory."""
+"""The same limit in encoded bytes. The decoded sections take many times as much memory."""
 
 
 class Sections(dict[tuple[bytes, int], tuple[int, ReadSection]]):

@@ -3,7 +3,7 @@
 
 That happens when one file has the traffic from both ends of a slow link. The filter in sightings/copies.py only drops
 repeats within a millisecond, because a later one could be real: if the network duplicates a datagram, the receiver
-reads it twice, and we have to count it twice. (capture/duplicates.py compares all three filters.)
+reads it twice, and we have to count it twice. (capture/udp/duplicates.py compares all three filters.)
 
 Statistics tell the two cases apart. A node never sends the same SynAck twice. A network duplicates a few of them, but a
 capture at both ends has nearly all of them twice. So if at least half of the SynAcks between two nodes are repeated,

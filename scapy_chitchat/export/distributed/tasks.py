@@ -23,7 +23,7 @@ from scapy_chitchat.export.distributed.capture_parts import CapturePart, Capture
 from scapy_chitchat.export.distributed.store import Store
 from scapy_chitchat.export.exporting import EventFinder
 from scapy_chitchat.export.writer import Writer
-from scapy_chitchat.util.privacy import FOR_OWNER
+from scapy_chitchat.util.outputs.privacy import FOR_OWNER
 
 _ONE_AT_A_TIME = Lock()
 """A Dask worker may have several threads, but the message caches aren't thread-safe."""

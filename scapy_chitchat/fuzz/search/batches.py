@@ -23,7 +23,7 @@ from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages, ca
 from scapy_chitchat.fuzz.strategies.variation import readdress
 from scapy_chitchat.fuzz.targets.sockets import QUEUE_BYTES, QUEUE_MESSAGES
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.replay.remote_addresses import heard_nodes
+from scapy_chitchat.replay.safety.remote_addresses import heard_nodes
 from scapy_chitchat.util.workers import Worker
 
 BATCHES_AHEAD = 8

@@ -8,8 +8,8 @@ from scapy_chitchat.fuzz.process import TargetDownError, Watchdog
 from scapy_chitchat.fuzz.targets.port import free_addresses
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Address
-from scapy_chitchat.replay.player import ReplayStoppedError
-from scapy_chitchat.replay.restarts import SpawnedNode
+from scapy_chitchat.replay.errors import ReplayStoppedError
+from scapy_chitchat.replay.results.restarts import SpawnedNode
 from scapy_chitchat.util.text import without_middle
 
 _EXIT_SECONDS = 0.5

@@ -4,7 +4,7 @@
 from scapy_chitchat.analysis.event_log import Entry, Log
 from scapy_chitchat.analysis.formatting.events import is_old_value
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.diagnosis.readiness import READINESS_KEYS
+from scapy_chitchat.diagnosis.finders.readiness import READINESS_KEYS
 
 _KEY_CHANGES = frozenset(("changed", "deleted"))
 _ROUTINE_KINDS = _KEY_CHANGES | {"collected", "propagated", "inapplicable", "not-captured"}

@@ -73,7 +73,7 @@ def remember_headers(header: WirePacket) -> None:
         return  # we only have a part of the datagram, and the values are those of all of it
     trailing = header.payload.payload
     if trailing and type_of(trailing.original) is not None:
-        return  # Linux may have joined several datagrams, which only the captured checksum shows (see capture/gro.py)
+        return  # Linux may have joined several datagrams, which only the captured checksum shows (capture/udp/gro.py)
     *_, frame = _underlayers(header)
     header.captured_headers = headers_below(header, padding=_bytes_after(header.original, frame.original))
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Creates, copies and draws the items of lists without Scapy's ``__init__``, because a message can have thousands.
 
-``__init__`` sets up many slots that an item will probably never use. ``blank`` sets only six, which is seven times as
-fast. If another slot is ever read, ``WirePacket.__getattr__`` fills it in from a prototype.
+``__init__`` sets up many slots that an item will probably never use. ``blank`` saves time by setting only six. If
+another slot is ever read, ``WirePacket.__getattr__`` fills it in from a prototype.
 
 A blank item is *pristine* until one of its slots is assigned or might have been modified. Until then, its fields and
 its parent are all there is to copy.
@@ -17,6 +17,7 @@ from scapy.volatile import VolatileValue
 
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.items.nesting import NO_PAYLOAD
+from scapy_chitchat.wire.slots import DRAWN
 lazy from scapy_chitchat.wire.packet.computed_fields import AsRead
 lazy from scapy_chitchat.wire.packet.wire_packet import WirePacket
 
@@ -30,7 +31,7 @@ _MUTABLE_SLOTS = ("default_fields", "overloaded_fields", "post_transforms")
 """The slots whose values may be modified in place, so that each packet needs its own copy of the prototype's. If Scapy
 adds a slot with a per-packet list or dict, it belongs here."""
 
-_SLOTS_OF_A_DRAW = ("as_read", "comments", "direction", "guards", "sniffed_on", "time", "trouble", "wirelen")
+_SLOTS_OF_A_DRAW = (*DRAWN, "comments", "direction", "sniffed_on", "time", "wirelen")
 """The slots that a draw of a plain item shares with its original."""
 
 
@@ -40,7 +41,7 @@ class SparsePacket(Packet):
     __slots__ = ["as_read", "is_pristine"]
 
 
-# Calling a slot's descriptor directly is several times as fast as object.__setattr__.
+# Calling a slot's descriptor directly is faster than object.__setattr__.
 _set = object.__setattr__
 _set_fields, _set_payload, _set_explicit, _set_transforms, _set_as_read, _set_is_pristine = (
     getattr(SparsePacket, slot).__set__
@@ -103,7 +104,7 @@ def can_copy(pkt: WirePacket) -> bool:
 
 
 def twin[Item: WirePacket](item: Item, values: dict[str, Any]) -> Item:
-    """Return what Scapy's ``clone_with`` would for a plain item, but ten times as fast."""
+    """Return what Scapy's ``clone_with`` would for a plain item, but faster."""
     clone = blank(type(item), values)
     _set(clone, "parent", item.parent)
     if item.is_pristine:

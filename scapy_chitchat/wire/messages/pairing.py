@@ -108,6 +108,13 @@ class _Memory:
         self.invalid: set[int] = set()
 
 
+class KeepsRequests:
+    """A base class for sockets that can tell us what they have sent, which saves us from building it again."""
+
+    sent_in_sr: dict[int, bytes]
+    """While ``sr`` runs, the bytes of each request so far, by the ``id`` of its UDP payload."""
+
+
 class Exchange(NamedTuple):
     """What a running ``sr()`` knows while it looks for the request that a received packet belongs to."""
 
@@ -397,7 +404,7 @@ def _is_valid(request: Packet, exchange: Exchange) -> bool:
 
 def _has_invalid_body(request: Packet, exchange: Exchange) -> bool:
     # This runs while sr()'s timeout does. Dissecting large requests into layers is slow enough to lose responses.
-    sent = getattr(exchange.receiver, "sent_in_sr", {}).get(id(request))  # a GossipSocket saves us from building it
+    sent = exchange.receiver.sent_in_sr.get(id(request)) if isinstance(exchange.receiver, KeepsRequests) else None
     if sent is None and _is_random(request):
         return False  # building it again would draw other values than the ones that were sent
     try:

@@ -28,19 +28,17 @@ from scapy_chitchat.wire.fuzzing.random_messages import (
 from scapy_chitchat.wire.items.key_versions import is_key
 from scapy_chitchat.wire.items.nesting import adopt, adopt_all, is_wire_packet
 from scapy_chitchat.wire.packet.computed_fields import save_entry
+from scapy_chitchat.wire.slots import COPIED
 lazy from scapy_chitchat.wire.packet.wire_packet import WirePacket
 
 
 def complete_copy(original: WirePacket, copy: WirePacket) -> None:
     """Give Scapy's copy of a packet what it needs to build to the same bytes, and to be fuzzed."""
+    for slot in COPIED:
+        object.__setattr__(copy, slot, getattr(original, slot))
     as_read = original.as_read
-    if as_read:
-        # Blocks can be edited in place, so the copy needs its own.
-        as_read = {name: (original.fieldtype[name].do_copy(value), basis) for name, (value, basis) in as_read.items()}
-    copy.as_read = as_read
-    copy.trouble = original.trouble
-    copy.guards = original.guards
-    copy.captured_headers = original.captured_headers
+    if as_read:  # blocks can be edited in place, so the copy needs its own
+        copy.as_read = {name: (copy.fieldtype[name].do_copy(value), basis) for name, (value, basis) in as_read.items()}
     keep_partial_size(original, copy)
     if copy.packetfields and as_read is not None:
         watch_lists(copy)

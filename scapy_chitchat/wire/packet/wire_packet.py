@@ -10,6 +10,7 @@ from typing import Any, ClassVar, Self
 from scapy.fields import AnyField, StrField
 from scapy.packet import Packet
 
+from scapy_chitchat.wire import slots
 from scapy_chitchat.wire.conditions import VERSION, OnlyIf, inner, removed_numbers, value_around, versioned_fields
 from scapy_chitchat.wire.edits import frame_updates
 from scapy_chitchat.wire.edits.guards import AnyGuard, guards_after_replacing, guards_after_setting, guards_for_draw
@@ -20,6 +21,8 @@ from scapy_chitchat.wire.fuzzing.random_messages import Unset
 from scapy_chitchat.wire.items import shortcuts
 from scapy_chitchat.wire.items.nesting import NO_PAYLOAD, wire_underlayer
 from scapy_chitchat.wire.packet import building, cloning, computed_fields, displaying, dissecting, pickled_state
+
+_set = object.__setattr__
 
 
 class WirePacket(shortcuts.SparsePacket):
@@ -51,12 +54,12 @@ class WirePacket(shortcuts.SparsePacket):
     _is_unread: ClassVar[bool] = False
     """Whether this is a layer for bytes that could not be dissected."""
     _writer: ClassVar[Callable[..., bytes] | None] = None
-    """The function that ``item_bytes`` calls to build an item, 13 times as fast as building it field by field. For our
+    """The function that ``item_bytes`` calls to build an item, which is faster than going field by field. For our
     own item layers, it is in lists/generated.py, and ``use_generated`` installs it."""
     unusable: ClassVar[str] = ""
     """An error message if generated.py is out of date. It would misread packets, so creating one raises instead."""
 
-    # --- per packet ---
+    # --- per packet: slots.py says what a copy, a draw and a pickle do with each ---
 
     as_read: computed_fields.AsRead | None
     """The computed values that computing them again might not reproduce.
@@ -77,8 +80,8 @@ class WirePacket(shortcuts.SparsePacket):
     trouble: BreakOff | None
     """The first error that dissection ran into."""
     _partial_size: int | None = None
-    """On a copy of a header, what ``frames.partial_size`` returned for the original. Few packets need it, so it isn't a
-    slot that each one would have to initialize."""
+    """On a copy of a header, what ``partial_size`` returned for the original. Few packets need it, so it isn't a slot
+    that each one would have to initialize."""
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
@@ -89,12 +92,8 @@ class WirePacket(shortcuts.SparsePacket):
         if self.unusable:
             raise RuntimeError(self.unusable)
         # Scapy's __init__ dissects _pkt, so these have to exist before it runs. Scapy's __setattr__ is slow.
-        object.__setattr__(self, "as_read", None)
-        object.__setattr__(self, "trouble", None)
-        object.__setattr__(self, "guards", ())
-        object.__setattr__(self, "captured_headers", None)
-        object.__setattr__(self, "home_list", None)
-        object.__setattr__(self, "is_pristine", False)
+        for slot, value in slots.INITIAL_VALUES:
+            _set(self, slot, value)
 
         # Scapy stores keyword arguments without calling setfieldval, but they need the same guards.
         if _pkt:
@@ -105,7 +104,7 @@ class WirePacket(shortcuts.SparsePacket):
         else:
             super().__init__(_pkt, **arguments)
             if arguments:
-                object.__setattr__(self, "guards", guards_after_setting(self, arguments))
+                _set(self, "guards", guards_after_setting(self, arguments))
 
     def protocol_version(self) -> Any:
         """Return the protocol version of the message that this layer is part of; 0 without a header."""
@@ -115,7 +114,7 @@ class WirePacket(shortcuts.SparsePacket):
 
     def __getattr__(self, attr: str) -> Any:
         """Return a field's value, or initialize a slot that ``blank`` skipped."""
-        # This is the common case, and four times as fast as Scapy's lookup.
+        # This is the common case, and Scapy's lookup is slow.
         value = self.fields.get(attr)
         if value is not None:
             return value
@@ -136,8 +135,8 @@ class WirePacket(shortcuts.SparsePacket):
             super().__setattr__(attr, val)
             return
         is_edit = attr == "payload" and frame_updates.is_edit_of_payload(self.payload, val)
-        object.__setattr__(self, attr, val)  # as Scapy would. Dissection sets many slots, so save the extra call.
-        object.__setattr__(self, "is_pristine", False)
+        _set(self, attr, val)  # as Scapy would. Dissection sets many slots, so save the extra call.
+        _set(self, "is_pristine", False)
         if is_edit:
             frame_updates.report_edit(self)
 
@@ -290,10 +289,10 @@ class WirePacket(shortcuts.SparsePacket):
         if payload is None and shortcuts.is_plain_item(self):
             return shortcuts.twin(self, values)
         clone: WirePacket = super().clone_with(payload, **values)
-        object.__setattr__(clone, "as_read", self.as_read)
-        object.__setattr__(clone, "guards", guards_for_draw(self))
-        object.__setattr__(clone, "trouble", self.trouble)
-        object.__setattr__(clone, "captured_headers", self.captured_headers)
+        for slot in slots.DRAWN:
+            _set(clone, slot, getattr(self, slot))
+        if self.guards:
+            _set(clone, "guards", guards_for_draw(self))
         cloning.keep_partial_size(self, clone)
         return clone
 

@@ -6,7 +6,7 @@
  * continues its sender's own last Syn, which had one ID, and echoes the Syn that it answers, which had the other. Both
  * Syns must be from the SynAck's VLAN. A link is never undone.
  *
- * lua/aliases.lua implements the same rule, so change both files together.
+ * lua/nodes/aliases.lua implements the same rule, so change both files together.
  */
 
 /* A cluster ID. */

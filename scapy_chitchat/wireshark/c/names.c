@@ -26,7 +26,7 @@
  *   frame 3   11 s   lists alice with heartbeat 41   she would have sent 42, so there is no owner from frame 2 on
  *
  * All of this happens in the first pass. checks.c calls intern_generation() for each digest entry, and conversation.c
- * then calls identify_sender(). lua/names.lua implements the same rules, so change both files together.
+ * then calls identify_sender(). lua/nodes/names.lua implements the same rules, so change both files together.
  */
 
 /* An address that is quiet for more seconds than this may have changed hands. Too low, and truncated captures lose

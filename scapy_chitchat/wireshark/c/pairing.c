@@ -26,7 +26,7 @@
  *
  * Frame 1 was *skipped*, and nothing suggests that the capture lost packets, so it is reported as unanswered.
  *
- * lua/pairing.lua implements the same rules, with the same numbers and terms. Change both files together:
+ * lua/pairing/pairing.lua implements the same rules, with the same numbers and terms. Change both files together:
  * tests/wireshark/test_pairing.py runs each of its scenarios against both dissectors. They also share the values of
  * their constants, which are in wireshark/shared_constants.py.
  */

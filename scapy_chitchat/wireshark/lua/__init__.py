@@ -2,4 +2,11 @@
 """The Lua dissector: its hand-written modules, and the generator for the part that follows from the Scapy layers.
 
 Read dissector.lua first: it traces one message through the modules. For the generated part, start with generator.py.
+A module may only require those in its own folder and the ones below it. The files here may require any of them::
+
+    statistics/   the tables of ``tshark -z``. Start with statistics.lua.
+    pairing/      which message answers which. Start with pairing.lua.
+    nodes/        which node is at which address, and when it restarts. Start with names.lua.
+    reading/      the bytes of one message, and its fields. Start with message.lua.
+    zstd/         our own decompressor. Start with zstd.lua.
 """

@@ -17,7 +17,7 @@ import zstandard
 
 from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.files import compression
-from scapy_chitchat.capture.files.sources import MAX_COMPRESSION_LAYERS
+from scapy_chitchat.capture.files.feed import MAX_COMPRESSION_LAYERS
 from tests.support.capture_files import START_SECONDS, pcap_bytes, pcap_header
 from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.small_captures import SlowPipe, frames_and_error, frames_in

@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import analyze_captures
 from scapy_chitchat.capture import CaptureError, expand
 from scapy_chitchat.capture.files.compression import DECOMPRESSORS
-from scapy_chitchat.capture.files.sources import list_captures
+from scapy_chitchat.capture.files.listing import list_captures
 from tests.support.capture_files import pcap_bytes
 from tests.support.captures import THREE_NODES_PCAP
 from tests.support.commands import run
@@ -175,7 +175,7 @@ def test_remote_file_that_cannot_be_downloaded_is_kept_so_that_its_error_is_repo
         raise OSError("503 Service Unavailable")
 
     (folder / "b.dump").write_bytes(b"whatever")
-    monkeypatch.setattr("scapy_chitchat.capture.files.sources.RemoteFile", unavailable)
+    monkeypatch.setattr("scapy_chitchat.capture.files.listing.RemoteFile", unavailable)
     assert expanded_names(f"file://{folder.as_posix()}/") == ["a.pcap", "b.dump"]
 
 

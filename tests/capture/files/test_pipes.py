@@ -10,7 +10,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CaptureFile, CaptureSet
-from scapy_chitchat.capture.files import pipes, sources
+from scapy_chitchat.capture.files import feed, pipes
 from scapy_chitchat.capture.files.pipes import PipeReader
 from scapy_chitchat.capture.files.sources import TimeIsUp, is_pipe, pipe_deadline
 from tests.support.capture_files import pcap_bytes
@@ -147,7 +147,7 @@ def test_pipe_deadline_applies_to_a_pipe_that_was_opened_earlier(pipe):
 
 
 def test_deadline_is_ignored_on_windows_where_select_only_takes_sockets(pipe, monkeypatch):
-    monkeypatch.setattr(sources, "sys", SimpleNamespace(platform="win32"))
+    monkeypatch.setattr(feed, "sys", SimpleNamespace(platform="win32"))
     pipe.write_and_close(CAPTURE)
     assert [frame.data for frame in CaptureFile(pipe.read_end, deadline=0)] == [b"one", b"two"]
 

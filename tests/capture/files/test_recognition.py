@@ -10,7 +10,7 @@ import tarfile
 import pytest
 
 from scapy_chitchat.capture import CaptureError, CaptureFile
-from scapy_chitchat.capture.files import sources
+from scapy_chitchat.capture.files import feed
 from tests.support.captures import UNUSUAL_CAPTURES
 from tests.support.small_captures import SlowPipe, frames_in
 
@@ -31,14 +31,14 @@ BANNERS = {
     "no final line break": b"Password: ",
     "line breaks that spell pcapng's magic number": b"\n\r\r\nWelcome\r\r\n\r\r\n",
     "bzip2's magic number in a word": b"host BZh9\n",
-    "longest allowed": b"x" * sources.MAX_TEXT,
+    "longest allowed": b"x" * feed.MAX_TEXT,
 }
 
 
 @pytest.fixture
 def text_timeout_expired(monkeypatch):
     """Pretend that a pipe has already been delivering text for too long."""
-    monkeypatch.setattr(sources, "_MAX_TEXT_SECONDS", -1)
+    monkeypatch.setattr(feed, "_MAX_TEXT_SECONDS", -1)
 
 
 def tar_archive():
@@ -77,10 +77,10 @@ def test_binary_data_before_a_capture_is_not_skipped(junk):
 
 
 def test_large_text_file_is_not_read_to_its_end():
-    log = io.BytesIO(b"x" * 4 * sources.MAX_TEXT)
+    log = io.BytesIO(b"x" * 4 * feed.MAX_TEXT)
     with pytest.raises(CaptureError, match="this is text"):
         CaptureFile(log)
-    assert log.tell() < 2 * sources.MAX_TEXT
+    assert log.tell() < 2 * feed.MAX_TEXT
 
 
 @pytest.mark.usefixtures("text_timeout_expired")

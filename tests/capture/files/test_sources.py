@@ -41,14 +41,18 @@ def test_name_of_calls_a_dash_standard_input():
 
 @pytest.mark.parametrize(
     ("source", "path"),
-    [("a.pcap", "a.pcap"), (Path("a.pcap"), "a.pcap"), (io.BytesIO(), ""), (FramesInMemory("packets"), "")],
+    [("a.pcap", "a.pcap"), (Path("a.pcap"), "a.pcap"), (io.BytesIO(), ""), (FramesInMemory("packets", []), "")],
     ids=["string", "Path", "stream", "frames in memory"],
 )
 def test_path_of_is_empty_unless_the_source_is_a_path(source, path):
     assert path_of(source) == path
 
 
-@pytest.mark.parametrize("source", ["-", io.BytesIO(), GeneratorSource("packets")], ids=["-", "stream", "generator"])
+@pytest.mark.parametrize(
+    "source",
+    ["-", io.BytesIO(), GeneratorSource("packets", [], can_be_read_again=False)],
+    ids=["-", "stream", "generator"],
+)
 def test_is_pipe_is_true_for_a_source_that_may_be_live(source):
     assert is_pipe(source)
 

@@ -11,7 +11,7 @@ from scapy_chitchat.capture.headers.ethertypes import ethernet, ip, unknown
 from scapy_chitchat.capture.headers.ip_udp import EXTENSION_HEADERS, FRAGMENT_HEADER, MORE_FRAGMENTS
 from scapy_chitchat.capture.headers.link_types import LINKS
 from scapy_chitchat.capture.sniffing.userspace_filter import PortFilter
-from scapy_chitchat.capture.udp_finder import MAX_TUNNELS
+from scapy_chitchat.capture.udp.finder import MAX_TUNNELS
 from tests.support.call_counts import limit_steps
 from tests.support.capture_files import pcap_bytes
 from tests.support.commands import run

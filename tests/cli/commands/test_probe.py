@@ -7,7 +7,7 @@ import pytest
 
 from scapy_chitchat.cli.commands.probe import MAX_CHARACTERS, _key_row, _print_omitted
 from scapy_chitchat.node.members import KeyValue
-from scapy_chitchat.node.probe_answers import ToldMember
+from scapy_chitchat.node.probing.answers import ToldMember
 
 LONGEST_VALUE = "v" * MAX_CHARACTERS
 

@@ -14,8 +14,9 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture.sniffing import live_file
 from scapy_chitchat.capture.sniffing.periods import Periods
 from scapy_chitchat.capture.sniffing.recording import Recording
-from scapy_chitchat.util import file_locks, output_files
-from scapy_chitchat.util.file_locks import OutputRefused
+from scapy_chitchat.util.outputs import files as output_files
+from scapy_chitchat.util.outputs import locks
+from scapy_chitchat.util.outputs.locks import OutputRefused
 from tests.support.capture_files import write_datagrams
 from tests.support.commands import PROGRAM, run
 from tests.support.packets import SYN
@@ -102,7 +103,7 @@ def test_error_on_closing_an_untouched_file_does_not_hide_the_refusal(bucket, fi
 
 def test_file_that_is_listed_but_still_being_uploaded_is_left_alone(bucket, five_syns, monkeypatch):
     (bucket / "live").write_text("being written")
-    monkeypatch.setattr(file_locks, "open", Mock(side_effect=OSError(errno.ENOENT, "not yet")), raising=False)
+    monkeypatch.setattr(locks, "open", Mock(side_effect=OSError(errno.ENOENT, "not yet")), raising=False)
     result = run("read", five_syns, "--force", "-w", bucket / "live")
     assert (result.returncode, (bucket / "live").read_text()) == (2, "being written")
     assert "another run is writing" in result.stderr

@@ -23,8 +23,8 @@ from scapy_chitchat.cli.printing.terminal_width import PAGER, PIPE, Fit, wrapped
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.members import KeyValue, Membership
-from scapy_chitchat.node.probe import Answer
-from scapy_chitchat.node.probe_answers import ToldMember
+from scapy_chitchat.node.probing.answers import ToldMember
+from scapy_chitchat.node.probing.probe import Answer
 from scapy_chitchat.util.times import Clock
 from tests.support import PCAPS
 from tests.support.fake_terminal import NO_TERMINAL, printed_by, printed_by_command

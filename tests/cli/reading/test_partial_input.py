@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from scapy_chitchat.capture.files import sources
+from scapy_chitchat.capture.files import feed
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
@@ -30,7 +30,7 @@ def test_forbidden_file_in_a_folder_is_an_error_if_it_is_named_like_a_capture(tm
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), path)
         return open(path, *args, **kwargs)
 
-    monkeypatch.setattr(sources, "open", open_unless_forbidden, raising=False)
+    monkeypatch.setattr(feed, "open", open_unless_forbidden, raising=False)
     result = run("state", tmp_path)
     assert result.returncode == code
     assert name in result.stderr

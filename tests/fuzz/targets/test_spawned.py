@@ -23,7 +23,7 @@ from scapy_chitchat import (
     replay_captures,
 )
 from scapy_chitchat.fuzz import mutations
-from scapy_chitchat.replay.changes import Comparison
+from scapy_chitchat.replay.results.changes import Comparison
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import COMMAND, run
 from tests.support.peers import running_nodes
@@ -298,15 +298,17 @@ def test_node_that_does_not_survive_its_restart_ends_the_replay_with_its_last_wo
 
 def test_peers_are_checked_after_each_start(node_command, saved, monkeypatch):
     verdicts = iter(["", "the second node has a remote peer"])
-    monkeypatch.setattr("scapy_chitchat.replay.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
+    monkeypatch.setattr("scapy_chitchat.replay.safety.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
     rows, code, errors = replay(node_command, saved([sets(), sets()]), "--fresh")
     assert (len(rows), code, errors) == (1, 1, ["the second node has a remote peer"])
 
 
 def test_peer_that_a_node_gains_after_its_start_ends_the_replay(node_command, saved, monkeypatch):
     verdicts = iter(["", "the first node now has a remote peer"])
-    monkeypatch.setattr("scapy_chitchat.replay.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
-    monkeypatch.setattr("scapy_chitchat.replay.restarts.addresses_elsewhere", lambda _: {"remote"}, raising=False)
+    monkeypatch.setattr("scapy_chitchat.replay.safety.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
+    monkeypatch.setattr(
+        "scapy_chitchat.replay.results.restarts.addresses_elsewhere", lambda _: {"remote"}, raising=False
+    )
     rows, code, errors = replay(node_command, saved([sets()]))
     assert (len(rows), code, errors) == (1, 1, ["the first node now has a remote peer"])
 
