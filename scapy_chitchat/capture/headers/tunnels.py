@@ -4,6 +4,10 @@
 A UDP datagram is treated as a tunnel if both its port and its header match. VXLAN is recognized on any port, because
 its header is distinctive enough. If we can't read what is inside a tunnel, the opener returns ``unknown`` with a
 description, under which the packet is counted.
+
+To add a tunnel, write its opener, and list it in ``PORTS``, ``OVER_IPV4`` or ``OVER_IPV6``. The readers and the filters
+for live capture are built from those tables. Then add an example to tests/support/encapsulations.py, which tshark has
+to agree with, and a row to tools/reference/link_types.py.
 """
 
 import struct

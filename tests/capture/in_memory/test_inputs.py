@@ -96,7 +96,7 @@ def test_analyze_captures_keeps_messages_from_hosts_with_different_clocks_apart(
 
 def test_each_file_and_each_run_of_packets_is_one_capture():
     sources = as_sources("captures", [syn_packet(), syn_message(), "a.pcap", syn_packet()])
-    assert sources == ["<packets>", "a.pcap", "<packets 3>"]
+    assert list(map(str, sources)) == ["<packets>", "a.pcap", "<packets 3>"]
     assert len(sources[0].frames) == 2
 
 

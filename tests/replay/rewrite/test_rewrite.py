@@ -11,7 +11,7 @@ from msgspec import structs
 
 from scapy_chitchat import decode, encode, findings, read_messages
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
-from scapy_chitchat.replay import LoopbackAddresses, Messages, Rewriting, rewrite
+from scapy_chitchat.replay import LoopbackAddresses, Messages, Rewriting
 from scapy_chitchat.replay.rewrite import canonical_address, parse_address_mapping, parse_mapping
 from scapy_chitchat.replay.rewrite.rewriter import RewriteError, Rewriter, new_generation_id
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
@@ -98,7 +98,7 @@ NOW = 1_800_000_000
 
 @pytest.fixture
 def frozen_time(monkeypatch):
-    monkeypatch.setattr(rewrite, "time", Mock(time_ns=lambda: NOW * 10**9))
+    monkeypatch.setattr("scapy_chitchat.replay.rewrite.rewriter.time", Mock(time_ns=lambda: NOW * 10**9))
 
 
 @pytest.mark.usefixtures("frozen_time")
