@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.findings.finding import write_finding
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.commands import run
-from tests.support.fuzzing import StubTarget, sample_finding, udp_server
+from tests.support.fuzzing import StubTarget, fake_node_command, sample_finding, spawn_options, udp_server
 from tests.support.hostile_strings import CONTROLS, DIES, FaultyCluster, write_faulty_capture
 from tests.support.model_applications import virtual_time
 from tests.support.options import ALL_OPTIONS
@@ -106,6 +106,9 @@ def probe(capture, options, request):
 
 def replay(capture, options, request):
     request.getfixturevalue("private_network")
+    if "--fresh" in options:
+        node = spawn_options(fake_node_command())
+        return printed("replay", "--each", *node, "--cluster-id", "?", "--until", "+0.3", *options, capture)
     pace = [] if "--asap" in options else ["--speed", 20]
     with udp_server(answer) as (host, port):
         target = ["--to", f"{host}:{port}"]

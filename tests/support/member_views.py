@@ -48,7 +48,8 @@ def timeline_rows(page):
 
 def _sections(page):
     _, *sections = page.split('<section class="cluster"')
-    return {html.unescape(re.search(r">Cluster (.*): [\d,]+ members?</h2>", text)[1]): text for text in sections}
+    heading = re.compile(r">Cluster (.*?)(?: \(also .*\))?: [\d,]+ members?</h2>")
+    return {html.unescape(heading.search(text)[1]): text for text in sections}
 
 
 def conditions_in_report(page):
