@@ -13,6 +13,8 @@ from scapy.utils import wrpcap
 from scapy_chitchat import ChitchatSession, read_messages
 from tests.support.capture_files import ETHERNET, pcap_bytes
 from tests.support.encapsulations import ETHERNET_FRAME, ETHERNET_TUNNELS, ethernet, inner_ipv4, inner_ipv6
+from tests.support.programs import skip_unless_installed
+from tests.support.tsharks import Tshark
 
 LINK_LAYERS = {
     "VLAN": ethernet() / Dot1Q(vlan=5),
@@ -52,6 +54,15 @@ def test_tunneled_message_is_saved_with_each_link_type(tmp_path, link, inner):
     expected = [message.source for message in read_messages(tmp_path / "in.pcap")]
     assert saved_sources(tmp_path) == expected
     assert len(expected) == 2
+
+
+@pytest.mark.parametrize("link", LINK_LAYERS.values(), ids=LINK_LAYERS)
+def test_wireshark_finds_a_saved_ipv6_message_with_each_link_type(tmp_path, link):
+    skip_unless_installed("tshark")
+    tunnel = IP(src="192.0.2.1", dst="192.0.2.2") / UDP(dport=4789) / VXLAN(flags=8) / ethernet()
+    wrpcap(str(tmp_path / "in.pcap"), [link / tunnel / inner_ipv6()])
+    saved_sources(tmp_path)
+    assert Tshark().run(tmp_path / "out.pcap", "-T", "fields", "-e", "ipv6.src").split() == [inner_ipv6().src]
 
 
 def test_ethernet_header_has_nothing_of_the_tunnel_s():

@@ -375,6 +375,14 @@ def test_invisible_characters_are_escaped(tshark, tmp_path):
     assert row["Key"] == r"\u{200b} = a\u{ad}b\u{feff}\u{e0041}"
 
 
+@pytest.mark.parametrize("blank", ["\xa0", "\u2003", "\u3000"])
+def test_characters_that_look_like_a_space_are_escaped(tshark, tmp_path, blank):
+    delta = [NodeOp(), KeyValueOp(key=f"a{blank}b", value="1")]
+    capture = write_datagrams(tmp_path / "blank.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
+    (row,) = statistics_rows(tshark, capture, "keys")
+    assert row["Key"] == rf"a\u{{{ord(blank):x}}}b = 1"
+
+
 def test_long_node_ids_are_not_wrapped(tables_with_long_labels):
     for name in LONG_NAMES:
         assert name in tables_with_long_labels

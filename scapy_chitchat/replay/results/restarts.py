@@ -79,7 +79,7 @@ class RestartingChannel(OutcomeChannel):
         self._keys_sent: set[int] = set()
         """The hashes of the keys in the mutations, each with its value and version."""
         self._keys_within_reach: set[int] = set()
-        """The same for those that were at least once where a fresh node would take them."""
+        """The hashes of the keys that at least one mutation had in a place where a fresh node would store them."""
         self._stops = 0
         self._late_stops: list[str] = []
 
@@ -92,10 +92,10 @@ class RestartingChannel(OutcomeChannel):
         """Yield the reasons why the replay has tested less than it seems to have."""
         if panic := self._spawned.early_panic():
             yield f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
-        if untested := len(self._keys_sent - self._keys_within_reach):
+        if self._keys_sent - self._keys_within_reach:
             yield (
-                f"the sweep didn't test {counted(untested, 'key')}, because a fresh node ignores those in an Ack or "
-                "after a gap: sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
+                "the sweep didn't test some of the keys, because a fresh node ignores those in an Ack or after a gap: "
+                "sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
             )
 
     def _require_node(self) -> None:

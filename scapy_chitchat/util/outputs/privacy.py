@@ -12,6 +12,7 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 from scapy_chitchat.util.accounts import Account, effective_user, sudo_account
 from scapy_chitchat.util.text import one_line
@@ -62,10 +63,12 @@ class Privacy:
     def make_folder(self, path: _Path) -> None:
         """Create a folder that protects whatever is put into it. Any missing parents are ordinary folders."""
         path = os.path.realpath(path)  # it may end in "/."
+        new_parents = [parent for parent in Path(path).parents if not parent.exists()]
         self.as_owner(lambda: os.makedirs(os.path.dirname(path), exist_ok=True))
         # A group may write to it if the umask allows that, so that its Dask workers can add tables.
         os.mkdir(path, 0o700 if self.permissions(path) == FOR_OWNER else 0o770)
-        self._give_to_owner(path)
+        for folder in [Path(path), *new_parents]:
+            self._give_to_owner(folder)
 
     def restrict(self, file: _Path | int, name: _Path) -> None:
         """Keep other users out of a regular file or a folder, and say so under this ``name`` if they lose anything.

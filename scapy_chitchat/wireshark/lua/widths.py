@@ -13,7 +13,7 @@ _HANGUL_TAILS = range(0x1160, 0x1200)
 
 def _kind(code_point: int) -> str:
     category = unicodedata.category(chr(code_point))
-    if category == "Cf":
+    if category in ("Cf", "Zs"):  # formatting and unusual spaces, which the commands escape too
         return "INVISIBLE"
     if category in ("Mn", "Me") or code_point in _HANGUL_TAILS:
         return "ZERO_WIDTH"

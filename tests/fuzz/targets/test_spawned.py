@@ -225,7 +225,7 @@ def after_a_gap():
 @pytest.mark.parametrize("packet", [after_a_gap(), framed(ChitchatAck(delta=sets().delta))], ids=["gap", "Ack"])
 def test_sweep_of_keys_that_a_fresh_node_ignores_says_so(node_command, saved, packet):
     _, _, (warning,) = replay(node_command, saved(mutations_of("delta[1].key", packet)))
-    assert warning.startswith("the sweep didn't test")
+    assert warning.startswith("the sweep didn't test some of the keys")
 
 
 @pytest.mark.long

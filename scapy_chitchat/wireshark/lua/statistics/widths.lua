@@ -28,7 +28,7 @@ local function code_point_of(character)
   return code_point
 end
 
--- Escapes the characters that a terminal doesn't show at all, as in \u{200b}, so that different texts look different.
+-- Escapes the characters that look like nothing or like a space, as in \u{200b}, so that you can tell strings apart.
 local function made_visible(text)
   return (gsub(text, NOT_ASCII, function(character)
     local code_point = code_point_of(character)
