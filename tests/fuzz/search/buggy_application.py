@@ -14,7 +14,7 @@ BUG is one of these. A member is *broken* if its "slots" isn't a number, or if i
     library   panics for a broken member, always at the same line of Rust's standard library
     errors    exits for a broken member, always with the same error
     spin      starts a busy loop if a member's "slots" isn't a number
-    memory    keeps 400 MB if a member has no "zone"
+    memory    keeps 150 MB if a member has no "zone"
     check     stops reporting "ok" if a member has the application's own name
 """
 
@@ -96,7 +96,7 @@ def main(peer, release, listen, bug, status_file=None):
         if bug == "spin" and has_bad_slots and threading.active_count() == 1:
             threading.Thread(target=spin, daemon=True).start()
         if bug == "memory" and has_no_zone and leaked is None:
-            leaked = b"x" * 400_000_000
+            leaked = b"x" * 150_000_000
         if bug == "check" and NAME in names:
             report("another member has our name")
         time.sleep(0.1)

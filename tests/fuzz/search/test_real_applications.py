@@ -20,7 +20,8 @@ from tests.support.releases import NEWEST
 pytestmark = [pytest.mark.long, spawns_real_node]
 
 SLOTS_IS_NOT_A_NUMBER = r'a member joins with the key "slots" = "\D.*"'
-ZONE_IS_MISSING_OR_EMPTY = 'a member joins with(out)? the key "zone"( = "")?'
+ZONE_IS_MISSING_OR_EMPTY = 'a member (joins with|joins without|deletes) the key "zone"( = "")?'
+"""Each of these triggers the bug. Which one is found first depends on how quickly the machine provides the memory."""
 TWO_GENERATIONS = "two generations of a member with the real keys are live at once"
 
 
