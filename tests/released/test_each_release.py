@@ -7,6 +7,8 @@ import pickle
 import runpy
 
 import pytest
+from scapy.layers.inet import UDP
+from scapy.utils import rdpcap
 
 from scapy_chitchat import Member, Membership, read_messages
 from scapy_chitchat.export.exporting import export
@@ -16,11 +18,9 @@ from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.released.pickled_packets import GROUPS, describe
 from tests.released.test_pickles import unpickle, without_new_fields
 from tests.support.exports import read_tables
-from tests.support.released import RELEASED_FOLDER
+from tests.support.released import FINDINGS, RELEASED_FOLDER, RELEASES
 
-RELEASES = "1.8.1", "2.0.0", "3.0.0", "4.0.0"
-FINDINGS = "*-job-runner.rs-104", "allowed-*-Any-sender-can-add-forged-members"
-PICKLES = [RELEASED_FOLDER / release / "pickles" for release in RELEASES[1:]]
+PICKLES = [RELEASED_FOLDER / release / "pickles" for release in RELEASES if release != "1.8.1"]
 """Those of 1.8.1 need a migration, which test_pickles.py tests."""
 
 
@@ -41,12 +41,8 @@ def finding_folder(samples, pattern):
 
 def test_cluster_file_loads(samples):
     keys = {"role": "leader", "zone": "Zürich"}
-    generation_id, heartbeat = {
-        "1.8.1": (1799142805028252508, 6),
-        "2.0.0": (1799218124109938848, 4),
-        "3.0.0": (1799458128839043862, 6),
-        "4.0.0": (1799506538089267954, 7),
-    }[samples.name]
+    (stored,) = json.loads((samples / "cluster.json").read_bytes())["members"]
+    generation_id, heartbeat = stored["generation_id"], stored["heartbeat"]
     alice = Member("alice", "127.0.0.1:7280", generation_id=generation_id, heartbeat=heartbeat, key_values=keys)
     assert Membership.from_json((samples / "cluster.json").read_bytes()) == Membership("demo", [alice])
 
@@ -71,13 +67,9 @@ def test_known_file_accepts_the_finding_that_it_lists_and_no_other(samples):
 
 
 def test_corpus_loads(samples):
-    sizes = {
-        "1.8.1": [[156], [241]],
-        "2.0.0": [[109, 113, 186, 98], [63, 125, 233, 208]],
-        "3.0.0": [[59], [207]],
-        "4.0.0": [[62], [243]],
-    }
-    assert [list(map(len, messages)) for messages in Corpus(samples / "corpus").cases] == sizes[samples.name]
+    stored = [[bytes(frame[UDP].payload) for frame in rdpcap(str(path))] for path in samples.glob("corpus/*.pcapng")]
+    assert sorted(map(list, Corpus(samples / "corpus").cases)) == sorted(stored)
+    assert len(stored) == 2
 
 
 def test_tables_have_the_same_rows_as_a_new_export(samples, tmp_path):
@@ -99,7 +91,7 @@ def test_pickled_packet_has_the_same_bytes_values_and_findings(folder, row):
 
 
 @pytest.mark.parametrize("name", ["lists", "items", "every-layer", "blocks"])
-@pytest.mark.parametrize("release", ["3.0.0", "4.0.0"])
+@pytest.mark.parametrize("release", sorted(set(RELEASES) - {"1.8.1", "2.0.0"}))
 def test_pickled_fuzzed_packet_is_still_random(name, release):
     packet = unpickle(f"fuzzed-{name}", RELEASED_FOLDER / release / "pickles")
     assert len({bytes(packet) for _ in range(10)}) > 1

@@ -7,7 +7,7 @@ The folder is called unfinished-N, where N is the format's version. All paths ar
 sample contains none from this machine.
 """
 
-import os
+import contextlib
 import shutil
 from pathlib import Path
 
@@ -23,8 +23,11 @@ def work(folder_name):
     return export_work(CAPTURES, f"../{folder_name}")
 
 
-if __name__ == "__main__":
-    name = f"unfinished-{FORMAT.version}"
+def write_sample(name):
     shutil.rmtree(RELEASED_FOLDER / name, ignore_errors=True)
-    os.chdir(RELEASED_FOLDER / "ring")
-    interrupt_plan(work(name), after_steps=7)  # by then, it has written both messages and events
+    with contextlib.chdir(RELEASED_FOLDER / "ring"):
+        interrupt_plan(work(name), after_steps=7)  # by then, it has written both messages and events
+
+
+if __name__ == "__main__":
+    write_sample(f"unfinished-{FORMAT.version}")
