@@ -22,7 +22,7 @@ VERSIONS = tuple(sorted(ProtocolVersion))
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
 USUAL_VERSIONS = (ProtocolVersion.V1, ProtocolVersion.V0)
-"""Every release up to 0.13 answers one of these. Any time that is spent on a newer version is lost on those nodes."""
+"""Every release up to 0.14 answers one of these. Any time that is spent on a newer version is lost on those nodes."""
 
 NEWER_VERSIONS = VERSIONS[len(USUAL_VERSIONS) :]
 """The versions after V1. A probe tries them only after the node has ignored everything in the usual versions."""

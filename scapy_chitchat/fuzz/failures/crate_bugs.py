@@ -17,28 +17,28 @@ UNKNOWN_RELEASE = "if this is a vendored chitchat, its version is unknown: add t
 TOO_LARGE = "its answer does not fit into a datagram"
 """The reason given when a node doesn't answer probes, but still rejects a Syn from another cluster."""
 
-_RELEASES = ("0.9.0", "0.10.0", "0.10.1", "0.11.0", "0.11.1", "0.11.2", "0.12.0", "0.13.0")
+_RELEASES = ("0.9.0", "0.10.0", "0.10.1", "0.11.0", "0.11.1", "0.11.2", "0.12.0", "0.13.0", "0.14.0")
 # Each row has one panic's line number in each of those releases, or None if the release doesn't have the bug.
 _LINES = (
     # a key that begins with a character of several bytes
-    ("listener.rs", (110, 110, 110, 110, 110, 110, 110, 110)),
+    ("listener.rs", (110, 110, 110, 110, 110, 110, 110, 110, 110)),
     # a digest that leaves no room for a delta; the second row only with overflow checks
-    ("delta.rs", (413, 438, 438, 438, 438, 438, 438, 438)),
-    ("lib.rs", (140, 138, 138, 138, 154, 154, None, None)),
+    ("delta.rs", (413, 438, 438, 438, 438, 438, 438, 438, 438)),
+    ("lib.rs", (140, 138, 138, 138, 154, 154, None, None, None)),
     # two keys with the same version
-    ("delta.rs", (None, 462, 462, 462, 462, 462, 462, 462)),
+    ("delta.rs", (None, 462, 462, 462, 462, 462, 462, 462, 462)),
     # an item of more than 65,535 bytes
-    ("serialize.rs", (None, None, 344, 355, 355, 355, 355, 355)),
+    ("serialize.rs", (None, None, 344, 355, 355, 355, 355, 355, 355)),
     # a SetMaxVersion below an earlier version
-    ("state.rs", (None, 239, 236, 237, 237, 237, 237, 237)),
+    ("state.rs", (None, 239, 236, 237, 237, 237, 237, 237, 237)),
     # a reset that lowers a member's versions
-    ("state.rs", (None, 605, None, None, None, None, None, None)),
+    ("state.rs", (None, 605, None, None, None, None, None, None, None)),
     # the node writes after its own version was set to 2^64 - 1; with overflow checks, in each of four methods
-    ("state.rs", (489, 477, 474, 475, 475, 475, 475, 475)),
-    ("state.rs", (306, 296, 293, 294, 294, 294, 294, 294)),
-    ("state.rs", (325, 316, 313, 314, 314, 314, 314, 314)),
-    ("state.rs", (349, 340, 337, 338, 338, 338, 338, 338)),
-    ("state.rs", (371, 359, 356, 357, 357, 357, 357, 357)),
+    ("state.rs", (489, 477, 474, 475, 475, 475, 475, 475, 475)),
+    ("state.rs", (306, 296, 293, 294, 294, 294, 294, 294, 294)),
+    ("state.rs", (325, 316, 313, 314, 314, 314, 314, 314, 314)),
+    ("state.rs", (349, 340, 337, 338, 338, 338, 338, 338, 338)),
+    ("state.rs", (371, 359, 356, 357, 357, 357, 357, 357, 357)),
 )
 
 PANICS = frozenset(

@@ -17,6 +17,7 @@ from scapy_chitchat.replay.results.summary import (
     verification_line,
 )
 from scapy_chitchat.replay.rewrite.gaps import GapFinder
+from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 from tests.support.commands import run
 from tests.support.replaying import MEMBER_ID, ack_with_keys, member_entry, member_syn, write_messages
 
@@ -42,7 +43,7 @@ def test_summary_has_a_line_for_each_nonzero_count():
         "BadCluster  0",
         "unanswered  2",
         "dropped     2",
-        "refused     1 answer that chitchat 0.13 would drop",
+        f"refused     1 answer that chitchat {NEWEST_RELEASE} would drop",
         "delay       at most 0.0 ms",
     ]
 
