@@ -63,6 +63,8 @@ class LoopbackAddresses:
 class Rewriting:
     """The changes to make to messages before they are replayed. This example renames a node and changes its address:
 
+        from scapy_chitchat.replay import Rewriting
+
         rewriting = Rewriting(nodes={"node-0": "old-0"}, addresses={"10.0.0.1": "127.0.0.5"})
         result = replay_captures("capture.pcap", "127.0.0.1:7285", rewriting=rewriting)
 
