@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that a plain ``wrpcap`` keeps the tunneled messages from ``ChitchatSession``, along with the others."""
 
+import pickle
+import subprocess
+import sys
+
 import pytest
 from scapy.layers.dot11 import Dot11, RadioTap
 from scapy.layers.inet import IP, UDP
@@ -8,9 +12,9 @@ from scapy.layers.l2 import LLC, SNAP, CookedLinux, CookedLinuxV2, Dot1Q, Ether,
 from scapy.layers.ppp import PPP
 from scapy.layers.vxlan import VXLAN
 from scapy.sendrecv import sniff
-from scapy.utils import wrpcap
+from scapy.utils import rdpcap, wrpcap
 
-from scapy_chitchat import ChitchatSession, read_messages
+from scapy_chitchat import Chitchat, ChitchatSession, read_messages
 from tests.support.capture_files import ETHERNET, pcap_bytes
 from tests.support.encapsulations import ETHERNET_FRAME, ETHERNET_TUNNELS, ethernet, inner_ipv4, inner_ipv6
 from tests.support.programs import skip_unless_installed
@@ -63,6 +67,18 @@ def test_wireshark_finds_a_saved_ipv6_message_with_each_link_type(tmp_path, link
     wrpcap(str(tmp_path / "in.pcap"), [link / tunnel / inner_ipv6()])
     saved_sources(tmp_path)
     assert Tshark().run(tmp_path / "out.pcap", "-T", "fields", "-e", "ipv6.src").split() == [inner_ipv6().src]
+
+
+@pytest.mark.parametrize("link", [Loopback, LoopbackOpenBSD])
+def test_scapy_finds_a_saved_or_pickled_ipv6_message_from_a_bsd_loopback(tmp_path, link):
+    wrpcap(str(tmp_path / "in.pcap"), [link(type=30) / inner_ipv6()])
+    (packet,) = sniff(offline=str(tmp_path / "in.pcap"), session=ChitchatSession)
+    wrpcap(str(tmp_path / "out.pcap"), [packet])
+    assert Chitchat in rdpcap(str(tmp_path / "out.pcap"))[0]
+
+    script = "import pickle, sys; print(pickle.load(sys.stdin.buffer).summary())"
+    loaded = subprocess.run([sys.executable, "-c", script], input=pickle.dumps(packet), capture_output=True, check=True)
+    assert loaded.stdout.decode().strip() == packet.summary()
 
 
 def test_ethernet_header_has_nothing_of_the_tunnel_s():
