@@ -8,11 +8,12 @@ import sys
 import pytest
 from scapy.layers.dot11 import Dot11, RadioTap
 from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import LLC, SNAP, CookedLinux, CookedLinuxV2, Dot1Q, Ether, Loopback, LoopbackOpenBSD
 from scapy.layers.ppp import PPP
 from scapy.layers.vxlan import VXLAN
 from scapy.sendrecv import sniff
-from scapy.utils import rdpcap, wrpcap
+from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatSession, read_messages
 from tests.support.capture_files import ETHERNET, pcap_bytes
@@ -74,11 +75,16 @@ def test_scapy_finds_a_saved_or_pickled_ipv6_message_from_a_bsd_loopback(tmp_pat
     wrpcap(str(tmp_path / "in.pcap"), [link(type=30) / inner_ipv6()])
     (packet,) = sniff(offline=str(tmp_path / "in.pcap"), session=ChitchatSession)
     wrpcap(str(tmp_path / "out.pcap"), [packet])
-    assert Chitchat in rdpcap(str(tmp_path / "out.pcap"))[0]
 
-    script = "import pickle, sys; print(pickle.load(sys.stdin.buffer).summary())"
-    loaded = subprocess.run([sys.executable, "-c", script], input=pickle.dumps(packet), capture_output=True, check=True)
-    assert loaded.stdout.decode().strip() == packet.summary()
+    for read in "pickle.load(sys.stdin.buffer)", "scapy.utils.rdpcap('out.pcap')[0]":
+        script = f"import pickle, sys, scapy_chitchat, scapy.layers.inet; print({read}.summary())"
+        output = subprocess.check_output([sys.executable, "-c", script], input=pickle.dumps(packet), cwd=tmp_path)
+        assert output.decode().strip() == packet.summary()
+
+
+def test_loopback_frame_with_a_broken_ipv6_header_can_be_pickled():
+    frame = Loopback(type=24) / IPv6(src="::1", dst="::1", nh=43, plen=1) / UDP() / Chitchat()
+    assert bytes(pickle.loads(pickle.dumps(frame))) == bytes(frame)
 
 
 def test_ethernet_header_has_nothing_of_the_tunnel_s():

@@ -10,14 +10,19 @@ from pathlib import Path
 from typing import Any
 
 from scapy.config import conf
+from scapy.layers.l2 import Loopback
 from scapy.packet import Packet, bind_bottom_up, bind_layers
 lazy from scapy.config import ScapyExt  # lazy, because this private name may disappear
 lazy from scapy.layers.inet import UDP
+lazy from scapy.layers.inet6 import IPv6
 
 from scapy_chitchat.wire.encoding.headers import starts_like_message
 from scapy_chitchat.wire.layers import Chitchat
 from scapy_chitchat.wire.protocol import UDP_PORTS
 lazy from scapy_chitchat import __version__
+
+BSD_AF_INET6 = 24
+"""The type that ChitchatSession gives IPv6 in a loopback header. Wireshark doesn't know Linux's, which Scapy uses."""
 
 
 def bind(*ports: int) -> None:
@@ -46,6 +51,17 @@ def bind_usual_ports(udp: type[Packet]) -> None:
         bind_bottom_up(udp, Chitchat, dport=port)
     bind_layers(udp, Chitchat, sport=UDP_PORTS[0], dport=UDP_PORTS[0])
     _take_unclaimed_messages(udp)
+    _accept_bsd_ipv6(Loopback)
+
+
+def _accept_bsd_ipv6(loopback: Any) -> None:
+    """Have Scapy dissect BSD_AF_INET6 on every system. A binding would have to import IPv6, which imports UDP."""
+    scapy_default = loopback.default_payload_class
+
+    def default_payload_class(self: Packet, payload: bytes) -> Any:
+        return IPv6 if self.type == BSD_AF_INET6 else scapy_default(self, payload)
+
+    loopback.default_payload_class = default_payload_class
 
 
 def _take_unclaimed_messages(udp: Any) -> None:
