@@ -151,7 +151,7 @@ def run_trial(seed):
     rng = random.Random(seed)
     with (
         TemporaryDirectory() as folder,
-        patch("scapy_chitchat.replay.rewrite.new_generation_id", lambda old: old + GENERATION_SHIFT),
+        patch("scapy_chitchat.replay.rewrite.rewriter.new_generation_id", lambda old: old + GENERATION_SHIFT),
     ):
         description, messages = random_messages(rng, Path(folder))
         release = rng.choice((*RELEASES, NEWEST))

@@ -57,7 +57,7 @@ def start(tmp_path, short_capture, udp_receiver):
         def start(command_line, *, grace=None, **keywords):
             command = COMMAND
             if grace is not None:
-                setup = f"from scapy_chitchat.util import reader_watch; reader_watch.GRACE_SECONDS = {grace}"
+                setup = f"from scapy_chitchat.util.outputs import reader_watch; reader_watch.GRACE_SECONDS = {grace}"
                 command = [sys.executable, "-c", f"{setup}; {PROGRAM}"]
             arguments = [word.format(**placeholders) for word in command_line.split()]
             environment = os.environ | {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path), "TERM": "xterm"}
