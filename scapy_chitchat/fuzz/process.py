@@ -191,6 +191,10 @@ class Process:
         """Return True if a thread of the node is running or waiting for a CPU, as far as /proc shows it."""
         return procfs.wants_cpu(self._node_pid)
 
+    def is_idle(self) -> bool:
+        """Return True unless /proc shows that a thread of the process, or of one of its descendants, wants a CPU."""
+        return not any(map(procfs.wants_cpu, (self.pid, *procfs.descendants(self.pid))))
+
     def forget_peak(self) -> None:
         """Reset the node's peak memory to its current usage."""
         procfs.forget_peak(self._node_pid)

@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``mutations``, which breaks each field of a message in turn. The values to try follow from each field's class."""
+"""``mutations``, which breaks each field of a message in turn.
 
+The values to try follow from each field's class. strategies/swept_keys.py adds those that follow from the user's keys.
+"""
+
+import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -11,10 +15,13 @@ from scapy.packet import Packet
 from scapy.utils import EDecimal
 
 from scapy_chitchat.capture.generated_cases import ENDS, SWEEP_EPOCH
-from scapy_chitchat.fuzz.strategies.draw import EDGE_TEXTS
+from scapy_chitchat.capture.mutation_labels import Change, assignment
+from scapy_chitchat.fuzz.strategies.real_keys import MAX_KEYS
+from scapy_chitchat.fuzz.strategies.swept_keys import KEY_NAMES, TEXTS, first_of_each_pattern, key_changes
 from scapy_chitchat.net.addresses import ADDRESS_SIZES
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.sections import delta_of
 from scapy_chitchat.replay.safety.gate import is_from_network, is_unsafe_case
 from scapy_chitchat.util.units import MILLISECOND
 from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
@@ -23,29 +30,36 @@ from scapy_chitchat.wire.edits.frame_updates import computable_fields
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.field_contract import holds_items
 from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, StringField
-from scapy_chitchat.wire.layers import Chitchat
-from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
+from scapy_chitchat.wire.items.nesting import adopt
+from scapy_chitchat.wire.items.shortcuts import blank
+from scapy_chitchat.wire.layers import Chitchat, KeyValueOp
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 _INVALID_TEXTS = (b"\xff", b"\xc3", b"\xed\xa0\x80")
 """A byte that UTF-8 never has, half of a character, and a surrogate."""
 
-_LONG_TEXTS = tuple("a" * length for length in (256, BLOCK_SIZE + 1, 65535))
 _ADDRESSES = ("127.0.0.1", "127.255.255.254", "::1")
-_LONGEST_LABELED = 16
-"""A longer value is abbreviated in a label."""
+
+_MAX_IP_LENGTH = 65535
+_IPV6_HEADER = 40
+"""Unlike IPv4's length field, IPv6's doesn't count the header."""
 
 
 def mutations(packet: Packet) -> Iterator[Packet]:
     """Yield copies of a packet in which one field of the message has been changed, always in the same order.
 
     Each field gets boundary values and invalid ones. Lengths, counts and compressed blocks follow the change, unless
-    they are the field that is being changed. In a list, only the first two items and the last one of each kind are
-    mutated, so put the keys that you care about there. The copies share the other items with each other, so call
-    ``copy()`` before you edit one of those. Mutations that are too large for a datagram, or that would name another
-    machine, are left out.
+    they are the field that is being changed. In a list, this applies to the first two items and the last one of each
+    kind. Mutations that are too large for a datagram, or that would name another machine, are left out.
 
-    Each copy's ``comment`` says what was changed, as in ``delta[1].key = 'é' mutation=177``. Save the copies with
-    ``wrpcapng``, which keeps comments. Unless the packet comes from the network, they get the fuzzer's source address.
+    Every kind of key is also left out, deleted, and given wrong values and names that are derived from the real ones.
+    Keys that only differ in their numbers and IDs, such as ``shard:0`` and ``shard:15``, are of the same kind, and only
+    the first is changed. You get a UserWarning if there are more than 64 kinds. If a fresh node would ignore the keys,
+    as it does in most captured gossip, these changes are made in a SynAck that starts from version 0.
+
+    Each copy's ``comment`` says what was changed, as in ``delta[2].value = '0' (key 'slots') mutation=260``. Save the
+    copies with ``wrpcapng``, which keeps comments. Unless the packet comes from the network, they get the fuzzer's
+    source address.
 
     Raises TypeError if ``packet`` is not a packet, and ValueError if it has no valid message or names another machine.
     """
@@ -54,7 +68,12 @@ def mutations(packet: Packet) -> Iterator[Packet]:
     if Chitchat not in packet:
         raise ValueError("the packet has no Chitchat layer: put Chitchat() in front of the message's body")
     message = packet[Chitchat]
-    return _packets(_headers_below(message), _checked_bytes(next(iter(message))))  # a draw has no random values
+    original = _checked_bytes(next(iter(message)))  # a draw has no random values
+    keys = first_of_each_pattern(decode(original))
+    if len(keys) > MAX_KEYS:
+        advice = "sweep the others in a separate message"
+        warnings.warn(f"only the first {MAX_KEYS} of {len(keys):,} kinds of keys are mutated: {advice}", stacklevel=2)
+    return _packets(_headers_below(message), original, keys[:MAX_KEYS])
 
 
 def _checked_bytes(message: Chitchat) -> bytes:
@@ -76,19 +95,21 @@ def _checked_bytes(message: Chitchat) -> bytes:
     return data
 
 
-def _packets(headers: Packet, original: bytes) -> Iterator[Packet]:
+def _packets(headers: Packet, original: bytes, keys: list[int]) -> Iterator[Packet]:
+    """``keys``: the indexes in the delta of the keys that get derived values."""
     seen = {original}
-    for label, (message, data) in _Mutator(original).all_changes():
-        if data in seen or len(data) > MAX_DATAGRAM:
+    max_size = _room_above(headers)
+    for change, (data, message) in _all_changes(original, keys):
+        if data in seen or len(data) > max_size:
             continue
         if is_unsafe_case(data):  # a wrong length can make a node read other bytes as an address
             continue
         number = len(seen)
         seen.add(data)
         packet = headers.copy()
-        packet.add_payload(message)
+        packet.add_payload(Chitchat(data) if message is None else message)
         packet.time = EDecimal(SWEEP_EPOCH // MILLISECOND + number - 1) / 1000
-        packet.comment = f"{label} mutation={number}".encode()
+        packet.comment = change.label(number).encode()
         yield packet
 
 
@@ -116,12 +137,31 @@ def _headers_below(message: Packet) -> Packet:
     return headers
 
 
+def _room_above(headers: Packet) -> int:
+    """Return the size of the largest message that fits into these layers. A tunnel's outer headers take up room."""
+    layers = list(headers.copy().iterpayloads())
+    for layer in layers:
+        if is_layer(type(layer), "Ether"):  # or building it would send ARP requests
+            layer.src = layer.dst = "00:00:00:00:00:00"
+    outer_ip = next(layer for layer in layers if is_layer(type(layer), "IP", "IPv6"))
+    uncounted = _IPV6_HEADER if is_layer(type(outer_ip), "IPv6") else 0
+    return min(MAX_DATAGRAM, _MAX_IP_LENGTH + uncounted - len(bytes(outer_ip)))
+
+
 # --- the changes ---
 
 
 class _Changed(NamedTuple):
-    message: Packet
     data: bytes
+    message: Packet | None = None
+    """The layers with the changed field. None if dissecting ``data`` gives the same."""
+
+
+def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Changed]]:
+    yield from _Mutator(original).all_changes()
+    message = decode(original)
+    for change, data in key_changes(message, keys, _sample(delta_of(message))):
+        yield change, _Changed(data)
 
 
 class _Mutator:
@@ -138,31 +178,33 @@ class _Mutator:
             sample = _sample(items)
             items[:] = [item if index in sample else item.item_bytes() for index, item in enumerate(items)]
 
-    def all_changes(self) -> Iterator[tuple[str, _Changed]]:
-        """Yield each changed message with its label."""
+    def all_changes(self) -> Iterator[tuple[Change, _Changed]]:
+        """Yield each change, along with the changed message."""
         for depth, layer in enumerate((self._message, self._message.payload)):
             for field in _fields_of(layer):
                 for value in _values_for(field, layer):
                     with suppress(UnbuildableError):  # such as for a version that doesn't have one of the values
-                        yield _label(field, value), self._with_own_field(depth, field, value)
+                        yield Change(assignment(field.name, value)), self._with_own_field(depth, field, value)
                 if field.holds_packets:
                     yield from self._changes_in_list(field.name)
 
-    def _changes_in_list(self, name: str) -> Iterator[tuple[str, _Changed]]:
+    def _changes_in_list(self, name: str) -> Iterator[tuple[Change, _Changed]]:
         """Do the same for the fields of a list's items or blocks."""
         elements = self._message.payload.getfieldval(name)
         for index in _sample(elements):
-            for field in _fields_of(elements[index]):
-                for value in _values_for(field, elements[index]):
+            element = elements[index]
+            key = element.key if isinstance(element, KeyValueOp) else None
+            for field in _fields_of(element):
+                for value in _values_for(field, element):
                     with suppress(UnbuildableError):
-                        label = f"{name}[{index}].{_label(field, value)}"
-                        yield label, self._with_element_field(name, index, field, value)
+                        change = Change(assignment(f"{name}[{index}].{field.name}", value), key)
+                        yield change, self._with_element_field(name, index, field, value)
 
     def _with_own_field(self, depth: int, field: BareField, value: Any) -> _Changed:
         message = Chitchat(self._original)  # the skeleton won't do, since another version may encode items differently
         layer = message.payload if depth else message
         layer.setfieldval(field.name, value)
-        return _Changed(message, message.build_alone())
+        return _Changed(message.build_alone(), message)
 
     def _with_element_field(self, name: str, index: int, field: BareField, value: Any) -> _Changed:
         message = self._skeleton.copy()
@@ -170,8 +212,12 @@ class _Mutator:
         data = message.build_alone()
         for list_name in self._list_names:
             items, originals = message.payload.getfieldval(list_name), self._message.payload.getfieldval(list_name)
-            items[:] = [shared if type(item) is bytes else item for item, shared in zip(items, originals, strict=True)]
-        return _Changed(message, data)
+            for position, original in enumerate(originals):
+                if type(items[position]) is bytes:
+                    # We have dissected the original and never edit it, so we can skip the checks that ``copy`` makes.
+                    items[position] = blank(type(original), original.fields.copy())
+            adopt(message.payload, items)
+        return _Changed(data, message)
 
 
 def _fields_of(layer: Packet) -> list[BareField]:
@@ -179,7 +225,7 @@ def _fields_of(layer: Packet) -> list[BareField]:
     return [inner(field) for field in layer.fields_desc if is_on_wire(field, layer)]
 
 
-def _sample(items: Sequence[Packet]) -> list[int]:
+def _sample(items: Sequence[object]) -> list[int]:
     """Return the indexes of the first two items and the last one of each kind."""
     by_kind = defaultdict(list)
     for index, item in enumerate(items):
@@ -194,7 +240,7 @@ def _values_for(field: BareField, layer: Packet) -> Sequence[Any]:
         return [[]]
     match field:
         case StringField():
-            return (*EDGE_TEXTS, *_INVALID_TEXTS, *_LONG_TEXTS)
+            return (*(KEY_NAMES if field.name == "key" else TEXTS), *_INVALID_TEXTS)
         case AddressField():
             return _ADDRESSES
         case BytesField():
@@ -206,11 +252,3 @@ def _values_for(field: BareField, layer: Packet) -> Sequence[Any]:
     limit: int = 256**field.sz
     numbers = {0, 1, 2**32, limit // 2, limit - 1, value - 1, value + 1}
     return sorted(number for number in numbers if 0 <= number < limit)
-
-
-def _label(field: BareField, value: Any) -> str:
-    if isinstance(value, str) and len(value) > _LONGEST_LABELED:
-        return f"{field.name} = {value[0]!r} * {len(value)}"
-    if isinstance(value, bytes) and len(value) > _LONGEST_LABELED:
-        return f"{field.name} = <{len(value)} bytes>"
-    return f"{field.name} = {value!r}"

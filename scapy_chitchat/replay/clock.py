@@ -31,6 +31,10 @@ class ReplayClock:
         """Return True once the limit has been reached."""
         return time.perf_counter() >= self._deadline.at
 
+    def seconds_left(self) -> float:
+        """Return the seconds until the limit, which are infinite if there is none."""
+        return self._deadline.at - time.perf_counter()
+
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Stop the clock while the block runs."""

@@ -9,6 +9,7 @@ from msgspec import structs
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import Ether
+from scapy.layers.vxlan import VXLAN
 from scapy.utils import rdpcap, wrpcap, wrpcapng
 from scapy.volatile import RandLong
 
@@ -24,6 +25,7 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.capture.generated_cases import is_generated_case, is_mutation
+from scapy_chitchat.capture.mutation_labels import key_in
 from scapy_chitchat.fuzz import mutations
 from scapy_chitchat.replay import names_elsewhere
 from scapy_chitchat.wire.field_contract import holds_items
@@ -31,6 +33,7 @@ from scapy_chitchat.wire.layers import MESSAGES
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, ProtocolVersion, first_version
 from tests.support.commands import output_of
 from tests.support.layer_versions import fields_in_version, filled
+from tests.support.spawning import framed, introduces, picked
 
 MACS = {"src": "02:00:00:00:00:01", "dst": "02:00:00:00:00:02"}
 
@@ -90,7 +93,7 @@ def test_a_changed_value_is_the_only_difference_even_in_a_long_list(version):
     compared = 0
     for case in mutations(packet):
         found = re.match(
-            r"(digest|delta)\[(\d+)\]\.(heartbeat|max_version|value) = (\d+|'[^']*') m", case.comment.decode()
+            r"(digest|delta)\[(\d+)\]\.(heartbeat|max_version|value) = (\d+|'[^']*') [m(]", case.comment.decode()
         )
         if found:
             name, index, field, value = found[1], int(found[2]), found[3], eval(found[4])
@@ -117,11 +120,13 @@ def test_packet_is_left_alone_and_the_order_is_fixed():
     assert first[0][0] == b"magic = 0 mutation=1"
 
 
-def test_editing_one_copy_leaves_the_others_alone():
-    cases = list(mutations(syn_ack()))
+@pytest.mark.parametrize("label", ["magic", "digest[0].port", "delta[1].value", "delta[1]"])
+def test_editing_one_copy_leaves_the_others_alone(label):
+    cases = list(mutations(syn_ack(members=5)))
     before = list(map(data_of, cases))
-    cases[40].delta[1].value = "edited"
-    assert [index for index, case in enumerate(cases) if data_of(case) != before[index]] == [40]
+    edited = [field_of(case) for case in cases].index(label)
+    cases[edited].digest[3].heartbeat = 99
+    assert [index for index, case in enumerate(cases) if data_of(case) != before[index]] == [edited]
 
 
 def test_copy_of_a_message_is_mutated_and_not_the_frame_that_it_came_from():
@@ -153,6 +158,14 @@ def test_every_local_mutation_survives_in_a_file_and_passes_the_gate(tmp_path, h
     assert [message.data for message in read_messages(tmp_path / "sent.pcapng", [7290])] == list(map(data_of, cases))
 
 
+def test_mutations_in_a_tunnel_leave_room_for_its_headers(tmp_path):
+    below = Ether(**MACS) / IP(src="127.0.0.1", dst="127.0.0.1")
+    message = Chitchat() / ChitchatSyn(cluster_id="c" * 49049, digest=[NodeDigest(ip="127.0.0.1")])
+    cases = list(mutations(below / UDP(sport=50000, dport=4789) / VXLAN(flags=8) / below / UDP() / message))
+    wrpcapng(str(tmp_path / "sweep"), cases)
+    assert len(cases) == len(list(mutations(message))) - 1
+
+
 def test_packet_from_the_network_keeps_its_addresses(tmp_path):
     frame = IP(src="192.0.2.1", dst="192.0.2.2") / UDP(sport=7280, dport=7280) / syn_ack()
     wrpcapng(str(tmp_path / "sweep"), mutations(frame))
@@ -175,3 +188,68 @@ def test_packet_from_the_network_keeps_its_addresses(tmp_path):
 def test_unsuitable_packet_is_refused_at_once(packet, error, advice):
     with pytest.raises(error, match=advice):
         mutations(packet)
+
+
+# --- the user's keys ---
+
+
+def labels_of(packet):
+    return [case.comment.decode() for case in mutations(packet)]
+
+
+def test_first_key_of_each_kind_is_left_out_and_gets_derived_values_and_names():
+    keys = {"a": "x", "b": "x", "quota:1": "100/60", "quota:2": "5/60", "c": "x"}
+    changes = {label.partition(" mutation=")[0] for label in labels_of(introduces(keys, others=["erin"]))}
+    expected = ["left out", "value = ''", "value = '100/0'", "value = 'dave'", "value = 'erin'", "key = 'quota:-1'"]
+    assert changes >= {f"delta[3]{'.' if '=' in text else ' '}{text} (key 'quota:1')" for text in expected}
+    assert not any("(key 'quota:2')" in change for change in changes)
+
+
+def test_only_one_name_hits_the_crates_panic():
+    names = [decode(data_of(case)).delta[1].key for case in picked(introduces({"a": "x"}), r"delta\[1\]\.key = '")]
+    assert [name for name in names if not name[:1].isascii()] == ["é"]
+
+
+def test_label_quotes_a_value_truly_or_says_that_it_is_abbreviated():
+    compared = 0
+    for case in picked(introduces({"queues": "mail-and-post,video-and-audio"}), r"delta\[1\]\.value = ['\"]"):
+        shown, length = re.match(r".*? = (.*?)(?: <(\d+) characters>)? \(key", case.comment.decode()).groups()
+        value = decode(data_of(case)).delta[1].value
+        assert len(value) == int(length) if length else value == eval(shown)
+        compared += 1
+    assert compared > 50
+
+
+@pytest.mark.parametrize("key", ["role", "it's", "a\"b'c\\", ") mutation=1", "\n"])
+def test_label_gives_back_the_keys_name(key):
+    assert {key_in(case.comment.decode()) for case in picked(introduces({key: "x"}), r"delta\[1\]")} == {key}
+
+
+def collected_lease():
+    packet = introduces({"a": "x"})
+    packet.delta[0].last_gc_version, packet.delta[1].status = 9, "DeleteAfterTtl"
+    return packet
+
+
+@pytest.mark.parametrize(
+    "packet",
+    [introduces({"a": "x"}, after=17), framed(ChitchatAck(delta=introduces({"a": "x"}).delta)), collected_lease()],
+    ids=["gap", "Ack", "collected"],
+)
+def test_keys_that_a_fresh_node_ignores_are_also_mutated_in_a_syn_ack_from_version_0(packet):
+    as_captured, rebuilt = picked(packet, r"delta\[1\]\.value = '' ")
+    assert b"SynAck" not in as_captured.comment
+    assert b" in a SynAck from version 0 " in rebuilt.comment
+    message = decode(data_of(rebuilt))
+    assert [entry.node_id for entry in message.digest] == ["dave"]
+    assert (message.delta[0].from_version_excluded, message.delta[0].last_gc_version) == (0, 0)
+
+
+def test_too_many_kinds_of_keys_get_a_warning_at_once():
+    with pytest.warns(UserWarning, match="only the first 64 of 65 kinds"):
+        mutations(introduces({"k" * length: "" for length in range(1, 66)}))
+
+
+def test_members_name_is_never_tried_as_a_host():
+    labels = labels_of(introduces({"db_host": "localhost", "leader": ""}, others=["prod-db"]))
+    assert [label.split()[0] for label in labels if "'prod-db'" in label] == ["delta[2].value"]

@@ -5,7 +5,9 @@ Campaigns and replays both use these functions, so that a finding is judged the 
 """
 
 import time
+from collections.abc import Callable
 from itertools import count
+from typing import NamedTuple
 
 from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SPINS
 from scapy_chitchat.fuzz.failures.failure import Failure
@@ -54,8 +56,15 @@ KEPT_EACH = 256 * 1024
 """How many bytes of memory an application may keep per member, for example for a connection."""
 
 
-def await_round(target: Target, patience: float | None = None) -> Failure | None:
-    """Wait for the node's next gossip round, and return the failure if it fails in the meantime.
+class Round(NamedTuple):
+    """How the wait for a gossip round has ended."""
+
+    has_happened: bool
+    failure: Failure | None = None
+
+
+def await_round(target: Target, patience: float | None = None, meanwhile: Callable[[], None] = lambda: None) -> Round:
+    """Wait for the node's next gossip round, or until it fails. ``meanwhile`` is called repeatedly.
 
     A node increments its heartbeat once per round, and once per message that it receives. So a round has happened when
     the heartbeat has increased by more than our own messages account for.
@@ -64,10 +73,11 @@ def await_round(target: Target, patience: float | None = None) -> Failure | None
     while time.monotonic() < deadline:
         before = _heartbeat_without_pulse(target)
         if failure := await_failure(target, POLL, patience):
-            return failure
+            return Round(has_happened=False, failure=failure)
         if _heartbeat_without_pulse(target) != before + 1:  # the 1 is for the probe that we have just sent
-            break
-    return None
+            return Round(has_happened=True)
+        meanwhile()
+    return Round(has_happened=False)
 
 
 def _heartbeat_without_pulse(target: Target) -> int:

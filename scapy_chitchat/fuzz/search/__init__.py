@@ -4,7 +4,8 @@
 The first is simple. batch_sender.py sends batches of generated cases (batches.py), and checks after each batch that the
 node is still healthy. Both searches follow the campaign's plan.py, and report to finding_store.py.
 
-The rest of this package is the second search, known to users as the ``keys`` strategy.
+live_test_runner.py and shared_node.py aren't part of a campaign. They test a replay's members with the same building
+blocks. The rest of this package is the second search, known to users as the ``keys`` strategy.
 
 The problem
 -----------

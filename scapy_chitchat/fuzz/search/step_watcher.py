@@ -123,7 +123,7 @@ class StepWatcher:
 
         round_started = time.monotonic()
         if not failure:
-            failure = waiting.await_round(self._target, self._patience("silence"))
+            failure = waiting.await_round(self._target, self._patience("silence")).failure
         has_hung = failure is not None and failure.kind == "silence"
         if not has_hung:  # a hang would look like a very long round
             self.longest_round = max(self.longest_round, time.monotonic() - round_started)
@@ -196,5 +196,10 @@ class StepWatcher:
         can_replay = bool(target.launcher.command)
         if kind not in self.failure_kinds_seen or not can_replay:
             return target.prober.patience
-        shortened = max(REPEAT_PATIENCE, SLOWEST_ANSWER_MARGIN * target.classifier.slowest)
-        return min(shortened, target.prober.patience)
+        return repeat_patience(target)
+
+
+def repeat_patience(target: Target) -> float:
+    """Return how many seconds a hang or a failing check has to last, once one has outlasted the full patience."""
+    shortened = max(REPEAT_PATIENCE, SLOWEST_ANSWER_MARGIN * target.classifier.slowest)
+    return min(shortened, target.prober.patience)

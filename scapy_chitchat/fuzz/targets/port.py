@@ -104,6 +104,11 @@ def free_addresses(address: Address) -> Iterator[Address]:
     raise TargetDownError(f"can't bind ports {NODE_PORTS[0]}-{NODE_PORTS[-1]}: free one, or check that the IP is local")
 
 
+def free_loopback_address() -> Address:
+    """Return an unused address for a node that the user hasn't given one. Raises TargetDownError."""
+    return next(free_addresses(("127.0.0.1", 0)))
+
+
 def _bind_error(address: Address) -> int | None:
     """Try to bind a port, and return the errno. This also detects sockets on 0.0.0.0 or ::, or with SO_REUSEPORT."""
     with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:

@@ -13,8 +13,9 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import Tally
 
-type Health = Literal["not checked", "never answered", "stopped", "restarted", "running"]
-"""What happened to the node during a replay. It is "not checked" if nothing was sent."""
+type Health = Literal["not checked", "never answered", "stopped", "restarted", "running", "crashed"]
+"""What happened to the node during a replay. It is "not checked" if nothing was sent, and "crashed" if we own
+its process and have already reported why it stopped."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,11 +57,11 @@ def query_node(guard: ClusterGuard, tally: Tally) -> NodeStatus:
     )
 
 
-def replaced_node(guard: ClusterGuard) -> NodeStatus:
+def replaced_node(guard: ClusterGuard, *, has_crashed: bool) -> NodeStatus:
     """Return the status of a node that we have restarted on purpose. What it holds says nothing about the replay."""
     return NodeStatus(
         address=join_address(*guard.address[:2]),
-        health="running",
+        health="crashed" if has_crashed else "running",
         final_digest=(),
         members=frozenset(),
         rejected_clusters=frozenset(guard.others),

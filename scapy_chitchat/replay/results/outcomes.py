@@ -30,6 +30,7 @@ from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.results.changes import Changes, Comparison
+from scapy_chitchat.replay.results.stops import Cause
 from scapy_chitchat.wire.encoding.headers import ANSWERED_BY, type_of
 
 _NOT_PROBED = "the node can no longer be probed"
@@ -138,6 +139,7 @@ class OutcomeChannel:
         try:
             is_marker_answered = self._await_marker()
             changes = comparison.changes(self._channel.answer, self._channel.marker_answer)
+            self._await_reaction()
             self._require_no_crash()  # one of its tasks may have panicked, while another still answers
         except NodeGoneError as error:
             may_be_outage = self._is_lossy and isinstance(error, NodeSilentError)
@@ -201,13 +203,16 @@ class OutcomeChannel:
         """Return True if the node's process has exited or panicked. We can only tell that if we have started it."""
         return False
 
+    def _await_reaction(self) -> None:
+        """Let the node's other threads deal with the message. We can only see those if we have started it."""
+
     def _require_no_crash(self) -> None:
         if self._has_crashed():
             raise NodeGoneError("crashed")
 
     def _report_stop(self, sent: CapturedMessage, error: NodeGoneError | ProbeError, *, incomplete: str) -> None:
         """Report that a message has stopped the node, and raise ReplayStoppedError."""
-        self._conclude(sent, Changes(incomplete=incomplete), has_stopped=True)
+        self._conclude(sent, Changes(incomplete=incomplete), Cause(""))
         raise ReplayStoppedError(self._explain(error, f"after frame {sent.frame}")) from None
 
     def _explain(self, error: NodeGoneError | ProbeError, when: str) -> str:
@@ -221,11 +226,11 @@ class OutcomeChannel:
             return False
         return not changes or type_of(sent.data) in ANSWERED_BY
 
-    def _conclude(self, sent: CapturedMessage, changes: Changes, *, has_stopped: bool = False, cause: str = "") -> None:
-        """Report the outcome of a message."""
+    def _conclude(self, sent: CapturedMessage, changes: Changes, cause: Cause | None = None) -> None:
+        """Report the outcome of a message. ``cause``: why the node has stopped, if it has."""
         answer = self._channel.answer
         outcome: Literal["stored", "answered", "ignored", "stopped"]
-        if has_stopped:
+        if cause is not None:
             outcome = "stopped"
         elif changes:
             outcome = "stored"
@@ -243,7 +248,7 @@ class OutcomeChannel:
                 file=file_of(sent.frame),
                 type=None if kind is None else kind.name,
                 outcome=outcome,
-                cause=cause,
+                cause=cause.text if cause else "",
                 comment=comment,
                 findings=sent.findings,
                 members=changes.members,

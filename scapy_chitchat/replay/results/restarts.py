@@ -3,56 +3,31 @@
 
 The node is restarted after it has stopped, and before each mutation. Mutations share their members and versions, so on
 a shared node, the first one would make the node ignore the others. With ``fresh``, it is restarted before every case.
+This module decides when to restart it, and hands what each node did to stops.py, key_evidence.py and live_test.py.
 """
 
 import time
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.files.pcapng_options import comment_of
 from scapy_chitchat.capture.generated_cases import continues_case, is_mutation
-from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.node.probing.probe import ProbeError
 from scapy_chitchat.node.probing.view import NodeGoneError
-from scapy_chitchat.records.classes import Message
-from scapy_chitchat.records.identity import id_of
-from scapy_chitchat.records.sections import delta_of, digest_of, keys_of, sections
+from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.pace import BitRate
 from scapy_chitchat.replay.results.changes import Changes
+from scapy_chitchat.replay.results.key_evidence import KeyEvidence
+from scapy_chitchat.replay.results.live_test import LiveTest, StoredCase
 from scapy_chitchat.replay.results.outcomes import MessageOutcome, OutcomeChannel, StoppedEarlierError
+from scapy_chitchat.replay.results.spawned_node import SpawnedNode
+from scapy_chitchat.replay.results.stops import Cause, Stops
 from scapy_chitchat.replay.safety.gate import addresses_elsewhere
-from scapy_chitchat.util.text import counted, one_line
-
-
-class SpawnedNode(ABC):
-    """A running node whose process we own. The fuzzer's runner implements this, because the core can't import that."""
-
-    def __init__(self, address: Address, cluster_id: str | None, is_fresh: bool) -> None:
-        """``cluster_id``: None if it's unknown. ``is_fresh``: whether the node has yet to get its first message."""
-        self.address = address
-        self.cluster_id = cluster_id
-        self.is_fresh = is_fresh
-
-    @abstractmethod
-    def restart(self) -> None:
-        """Replace the process, and wait until the new one answers. Raises ReplayStoppedError."""
-
-    @abstractmethod
-    def has_crashed(self) -> bool:
-        """Return True if the process has exited or logged a panic."""
-
-    @abstractmethod
-    def cause(self) -> str:
-        """Return the panic or the exit status, or an empty string if the process still works."""
-
-    @abstractmethod
-    def early_panic(self) -> str:
-        """Return a panic that a process has logged while it was starting, or an empty string."""
+from scapy_chitchat.util.text import one_line
 
 
 class RestartingChannel(OutcomeChannel):
@@ -69,34 +44,20 @@ class RestartingChannel(OutcomeChannel):
         fresh: bool,
     ) -> None:
         super().__init__(channel, guard, plan, report)
+        self.spawned = spawned
+        self.stops = Stops()
+        self.keys = KeyEvidence()
+        self.live_test = LiveTest()
         self.has_lost_messages = False
         """True once a node that had received some of the messages has been replaced."""
-        self._spawned = spawned
+        self.last_mutation: Datagram | None = None
+        self._is_sending_mutation = False
         self._fresh = fresh
         self._previous: Datagram | None = None
         self._previous_at = 0.0
         """When that message was sent, by the monotonic clock."""
-        self._keys_sent: set[int] = set()
-        """The hashes of the keys in the mutations, each with its value and version."""
-        self._keys_within_reach: set[int] = set()
-        """The hashes of the keys that at least one mutation had in a place where a fresh node would store them."""
-        self._stops = 0
-        self._late_stops: list[str] = []
-
-    def failures(self) -> list[str]:
-        """Return a sentence for each crash between two messages, and one that counts the other crashes."""
-        stops = [f"{counted(self._stops, 'message')} stopped the node"] if self._stops else []
-        return [*self._late_stops, *stops]
-
-    def warnings(self) -> Iterator[str]:
-        """Yield the reasons why the replay has tested less than it seems to have."""
-        if panic := self._spawned.early_panic():
-            yield f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
-        if self._keys_sent - self._keys_within_reach:
-            yield (
-                "the sweep didn't test some of the keys, because a fresh node ignores those in an Ack or after a gap: "
-                "sweep a SynAck that lists each member in its digest, and set from_version_excluded to 0"
-            )
+        self._case: StoredCase | None = None
+        """The case that the running node has been started for, if any."""
 
     def _require_node(self) -> None:
         if self._has_crashed():
@@ -104,21 +65,28 @@ class RestartingChannel(OutcomeChannel):
         try:
             super()._require_node()
         except ReplayStoppedError:
-            if self._spawned.is_fresh and self._spawned.cause():
+            if self.spawned.is_fresh and self.spawned.cause():
                 raise self._failed_start() from None
             raise
 
     def send(self, message: Outgoing) -> None:
         """Send a message, and report its outcome. Raises ReplayStoppedError if the node can't be restarted."""
-        if is_mutation(message.datagram) and self._plan.rewriting.fill_gaps:
-            raise ReplayStoppedError("--fill-gaps relies on the earlier messages, so it cannot be used with mutations")
+        self._is_sending_mutation = is_mutation(message.datagram, self.last_mutation)
+        if self._is_sending_mutation:
+            if self._plan.rewriting.fill_gaps:
+                raise ReplayStoppedError(
+                    "--fill-gaps relies on the earlier messages, so it cannot be used with mutations"
+                )
+            self.last_mutation = message.datagram
         needs_fresh_node = self._needs_fresh_node(message.datagram)
-        if needs_fresh_node and not self._spawned.is_fresh:
+        if needs_fresh_node and not self.spawned.is_fresh:
             self._check_after_case()
         elif self._has_crashed():
             self._recover()
-        if needs_fresh_node and not self._spawned.is_fresh:
+        if needs_fresh_node and not self.spawned.is_fresh:
             self._restart()
+        if needs_fresh_node:
+            self._case = StoredCase()
         try:
             super().send(message)
         except StoppedEarlierError:
@@ -127,23 +95,26 @@ class RestartingChannel(OutcomeChannel):
 
     def _prepare_view(self, sent: CapturedMessage) -> None:
         super()._prepare_view(sent)
-        self._spawned.is_fresh = False
+        self.spawned.is_fresh = False
         self._previous, self._previous_at = sent.datagram, time.monotonic()
-        if is_mutation(sent.datagram) and sent.message is not None:
-            self._note_keys(sent.message)
 
-    def _note_keys(self, mutation: Message) -> None:
-        introduced = set(map(id_of, digest_of(mutation)))
-        for section in sections(delta_of(mutation)):
-            keys = {hash((op.key, op.value, op.version, op.status)) for op in keys_of(section.changes)}
-            self._keys_sent |= keys
-            if id_of(section.node) in introduced and section.node.from_version_excluded == 0:
-                self._keys_within_reach |= keys
+    def _await_reaction(self) -> None:
+        self.spawned.await_idle()
+
+    def _conclude(self, sent: CapturedMessage, changes: Changes, cause: Cause | None = None) -> None:
+        comment = comment_of(sent.datagram.frames)
+        if cause:
+            self.stops.add(sent.frame, cause)
+        if self._is_sending_mutation:
+            self.keys.add(sent.message, comment, changes, cause)
+        if self._case:
+            self._case.add(sent, comment, changes)
+        super()._conclude(sent, changes, cause)
 
     def finish(self, patience: float) -> None:
         """Check for a crash since the last message, unless ``patience`` is 0 after an error, and close the sockets."""
         try:
-            if patience and not self._spawned.is_fresh:
+            if patience and not self.spawned.is_fresh:
                 self._check_after_case()
         finally:
             super().finish(patience)
@@ -160,12 +131,18 @@ class RestartingChannel(OutcomeChannel):
         except NodeGoneError, ProbeError:
             self._recover()
             return
+        self.check_peers(self._view.members)
+        if self._case:
+            self.live_test.add(self._case, self._view)
+
+    def check_peers(self, members: Iterable[ChitchatId]) -> None:
+        """Raise ReplayStoppedError if one of the members that the node lists is a peer on another machine."""
         # We check a node's peers as soon as it answers, which can be before its seeds have answered it.
-        if not self._plan.allow_remote and addresses_elsewhere(self._view.members):
+        if not self._plan.allow_remote and addresses_elsewhere(members):
             self._guard.is_still_confirmed()
 
     def _needs_fresh_node(self, datagram: Datagram) -> bool:
-        if is_mutation(datagram):
+        if self._is_sending_mutation:
             return True
         if not self._fresh:
             return False
@@ -173,29 +150,33 @@ class RestartingChannel(OutcomeChannel):
         return not continues_case(comment_of(datagram.frames), previous_comment)
 
     def _has_crashed(self) -> bool:
-        return self._spawned.has_crashed()
+        return self.spawned.has_crashed()
 
     def _report_stop(self, sent: CapturedMessage, error: NodeGoneError | ProbeError, *, incomplete: str) -> None:
         has_crashed = self._has_crashed()  # that is proof enough, whatever the network may have lost
-        cause = self._spawned.cause() or str(error)
-        self._stops += 1
-        self._conclude(sent, Changes(incomplete="" if has_crashed else incomplete), has_stopped=True, cause=cause)
+        cause = self.spawned.cause(comment_of(sent.datagram.frames)) or Cause(str(error))
+        self._conclude(sent, Changes(incomplete="" if has_crashed else incomplete), cause)
         self._restart()
 
     def _recover(self) -> None:
         """Restart a node that has stopped between two messages. Raises ReplayStoppedError if it had just started."""
-        if self._spawned.is_fresh:
+        if self.spawned.is_fresh:
             raise self._failed_start()
         when = f"some time after frame {self._previous.frame}" if self._previous else "before the replay"
-        self._late_stops.append(f"the node stopped {when}: {self._cause()}")
+        self.stops.add_between_messages(when, self._cause())
         self._restart()
 
     def _restart(self) -> None:
         self.has_lost_messages = self._previous is not None
-        self._spawned.restart()
-        self._spawned.is_fresh = True
+        self._case = None
+        self.restart_process()
         self._channel.change_port()
         self._view.start_over()
+
+    def restart_process(self) -> None:
+        """Start a fresh node, and check its cluster and its peers. Raises ReplayStoppedError."""
+        self.spawned.is_fresh = True
+        self.spawned.restart()
         is_confirmed = self._guard.is_still_confirmed()  # this also checks the new process's peers
         if self._guard.is_silent:
             raise self._failed_start()
@@ -203,7 +184,8 @@ class RestartingChannel(OutcomeChannel):
             raise ReplayStoppedError(f"{self._node} was restarted, and is no longer in the same cluster")
 
     def _failed_start(self) -> ReplayStoppedError:
-        return ReplayStoppedError(f"the node stopped right after its start, before it got any message: {self._cause()}")
+        cause = one_line(self._cause().text)
+        return ReplayStoppedError(f"the node stopped right after its start, before it got any message: {cause}")
 
-    def _cause(self) -> str:
-        return one_line(self._spawned.cause() or "it can no longer be probed")
+    def _cause(self) -> Cause:
+        return self.spawned.cause() or Cause("it can no longer be probed")

@@ -248,7 +248,7 @@ def failures_of(messages: MessageStream, node: NodeStatus | None) -> Iterator[st
         yield f"nothing is listening at {node.address}"
     elif not tally.sent:
         yield _explain_nothing_sent(messages)
-    elif node:
+    elif node and node.health != "crashed":  # a crash explains a closed port, and missing answers
         failure = _health_failure(tally, node) or _delivery_failure(tally, node, has_rate=bool(messages.pace.rate))
         if failure:
             yield failure + (_last_answer_hint(messages) if node.health == "stopped" else "")

@@ -1,0 +1,211 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Runs a replay's live test: the members that its cases have stored become live and leave, to see if the node survives.
+
+Many cases share a node (see shared_node.py). If that node fails, we bisect once. A case is only blamed if it also stops
+a fresh node alone. Finding every bug is left to ``fuzz run``.
+"""
+
+import socket
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.search.bisection import first_culprit
+from scapy_chitchat.fuzz.search.life_cycle import dying_heartbeats, seconds_until_dead
+from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, QUICK_WAIT_AFTER_DEATH
+from scapy_chitchat.fuzz.search.shared_node import Guest, SharedNode, batches, guests_of
+from scapy_chitchat.fuzz.search.step_watcher import repeat_patience
+from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
+from scapy_chitchat.fuzz.strategies.messages import entry
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.udp import udp_socket
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay.results.live_test import Culprit, LateStop, LiveTest, Progress, Step, StoredCase
+from scapy_chitchat.replay.results.spawned_node import Supervision
+from scapy_chitchat.replay.results.stops import Cause
+from scapy_chitchat.util.text import counted
+from scapy_chitchat.wire.protocol import MAX_U64
+
+_HEARTBEATS_TO_LIVE = 3
+
+_REACTION = QUICK_WAIT_AFTER_DEATH
+"""Seconds for the application to react once chitchat has noticed a change. This allows for a timer of one second."""
+
+
+class _NoRoundError(Exception):
+    """The node hasn't had a gossip round in time."""
+
+
+class _NodeFailedError(Exception):
+    def __init__(self, failure: Failure) -> None:
+        self.failure = failure
+
+
+class _Life(NamedTuple):
+    """The members that one fresh node gets."""
+
+    messages: Sequence[bytes]
+    max_versions: dict[ChitchatId, int]
+    """For each member, the version that the messages should take it to."""
+    heartbeat: int = 1
+    """The members' highest heartbeat in the messages."""
+    comment: str = ""
+
+
+class LiveTestRunner:
+    """Runs one live test. ``explain`` takes a failure and the comment of its case, and returns the cause."""
+
+    def __init__(
+        self, target: Target, test: LiveTest, supervision: Supervision, explain: Callable[[Failure, str], Cause]
+    ) -> None:
+        self._target = target
+        self._test = test
+        self._supervision = supervision
+        self._explain = explain
+        self._own_address = ""
+        self._patience = target.prober.patience
+        self._doing = ""
+        self._live_members = 0
+        """How many members of the latest life were seen to be live."""
+
+    def run(self) -> None:
+        """Test the cases, until the node fails or the time is up. Raises TargetDownError and ReplayStoppedError."""
+        target = self._target
+        target.prober.know_cluster(self._supervision.cluster_id)
+        host, _, *zone = target.sockets.own_address
+        with (
+            udp_socket(socket.AF_INET6 if zone else socket.AF_INET) as own_socket,
+            target.waiter.until(time.monotonic() + self._supervision.seconds),
+            suppress(TimeUpError),
+        ):
+            # The node passes everything on to its members, and a case's address may belong to a real node here.
+            own_socket.bind((host, 0, *zone))
+            self._own_address = join_address(*own_socket.getsockname()[:2])
+            try:
+                self._test_all()
+                self._test.progress = Progress.FINISHED
+            except _NoRoundError:
+                self._test.progress = Progress.NO_ROUND
+
+    def _test_all(self) -> None:
+        test = self._test
+        for batch in batches(guests_of(test.cases), self._target.prober.context.receiver):
+            life = self._shared_life(batch)
+            self._doing = f"letting {counted(len(life.max_versions), 'member')} become live and leave"
+            test.stop = self._live(life)
+            if test.stop:
+                self._find_culprit(batch)
+                return
+            test.has_survivors = True
+            test.survived += self._live_members
+            test.never_live += len(life.max_versions) - self._live_members
+
+    def _find_culprit(self, batch: list[Guest]) -> None:
+        def fails(guests: list[Guest]) -> bool:
+            self._doing = f"the node has failed, so trying {counted(len(guests), 'member')} to find the case"
+            stop = self._live(self._shared_life(guests))  # a whole life, or a slow timer wouldn't repeat
+            self._test.has_survivors |= stop is None
+            return stop is not None
+
+        self._patience = repeat_patience(self._target)
+        guest = first_culprit(batch, fails, test_seconds=1, start_seconds=0)  # every test needs a fresh node
+        self._patience = self._target.prober.patience
+        case = guest.case
+        self._doing = f"trying frame {case.frame} alone"
+        if stop := self._live(_life_alone(case)):
+            self._test.stop, self._test.culprit = stop, Culprit(case, is_renamed=False)
+            return
+        # If the message comes from an earlier run of this very node, the application may have ignored its member.
+        is_namesake = guest.member.id.node_id == self._target.prober.context.receiver.node_id
+        if is_namesake and (stop := self._live(self._shared_life([guest])._replace(comment=case.comment))):
+            self._test.stop, self._test.culprit = stop, Culprit(case, is_renamed=True)
+
+    def _shared_life(self, guests: list[Guest]) -> _Life:
+        shared = SharedNode(self._target.prober.context.receiver, self._own_address)
+        for guest in guests:
+            shared.add(guest)
+        return _Life(shared.messages(), {update.member: len(update.ops) for update in shared.updates})
+
+    # --- one life ---
+
+    def _live(self, life: _Life) -> LateStop | None:
+        """On a fresh node, send the messages, and let the members become live and leave. Return how it failed."""
+        target = self._target
+        target.waiter.require_time()
+        self._supervision.restart()
+        started = time.monotonic()
+        members = list(life.max_versions)
+        heartbeat = heartbeat_message(members, 0)  # ``play`` fills in the number
+        target.pulse.heartbeat = life.heartbeat
+        step = Step.STORED
+        try:
+            target.send(life.messages, self._patience)
+            # Our probes claim to know all about these members. Otherwise, every answer would contain their keys.
+            target.prober.probe_digest = [entry(member, 0, 0, MAX_U64) for member in members]
+            self._wait(QUICK_WAIT)
+
+            step = Step.LIVE
+            target.play([heartbeat] * _HEARTBEATS_TO_LIVE)
+            self._await_round()
+            self._live_members = self._count_live(life)
+            self._wait(_REACTION)
+
+            step = Step.LEFT
+            lived = time.monotonic() - started
+            target.play([heartbeat] * dying_heartbeats(len(members)))
+            self._wait(seconds_until_dead(len(members), lived))
+            self._await_round()
+            self._wait(_REACTION)
+        except _NodeFailedError as error:
+            return LateStop(step, self._explain(error.failure, life.comment))
+        finally:
+            target.prober.probe_digest = ()  # or the next node would learn these members from our probes
+            target.pulse.stop()
+        return None
+
+    def _count_live(self, life: _Life) -> int:
+        """Return how many members the node lists with all their keys, and with the heartbeats that make them live."""
+        digest = self._target.prober.view.generations
+        count = 0
+        for member, max_version in life.max_versions.items():
+            listed = digest.get(member)
+            if listed and listed.max_version >= max_version:
+                count += listed.heartbeat >= life.heartbeat + _HEARTBEATS_TO_LIVE
+        return count
+
+    def _await_round(self) -> None:
+        """Wait for the round in which the node updates its live members."""
+        # The node increments its heartbeat for our other messages too, so we need an answer that comes after them.
+        self._probe_after(0)
+        gossip_round = waiting.await_round(self._target, self._patience, self._keep_watch)
+        if gossip_round.failure:
+            raise _NodeFailedError(gossip_round.failure)
+        if not gossip_round.has_happened:
+            raise _NoRoundError
+
+    def _wait(self, seconds: float) -> None:
+        """Wait, and keep checking the node and its peers."""
+        until = time.monotonic() + seconds
+        while True:
+            self._probe_after(min(until - time.monotonic(), waiting.PROBE_INTERVAL))
+            self._supervision.check_peers(self._target.prober.view.generations)
+            if time.monotonic() >= until:
+                return
+            self._keep_watch()
+
+    def _probe_after(self, seconds: float) -> None:
+        if failure := waiting.await_failure(self._target, seconds, self._patience):
+            raise _NodeFailedError(failure)
+
+    def _keep_watch(self) -> None:
+        self._supervision.show_progress(self._doing)
+        self._target.waiter.require_time()
+
+
+def _life_alone(case: StoredCase) -> _Life:
+    return _Life(case.messages, {member.id: 0 for member in case.members}, case.heartbeat, case.comment)
