@@ -21,7 +21,7 @@ _MAX_QUOTED = 64
 """Any longer string is abbreviated."""
 
 _NUMBER = re.compile(r" mutation=\d+\Z")
-_KEY_OR_VALUE = re.compile(r"delta\[(\d{1,9})\]\.(key|value) = ")
+_DELTA_FIELD = re.compile(r"delta\[(\d{1,9})\]\.(\w+) = ")
 _KEY = re.compile(rf""" \(key ('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")\)(?: {REBUILT_NOTE})?{_NUMBER.pattern}""")
 
 
@@ -61,18 +61,18 @@ def is_label(comment: str) -> bool:
     return _NUMBER.search(comment) is not None
 
 
-class KeyEdit(NamedTuple):
-    """A change to the name or the value of a key."""
+class DeltaEdit(NamedTuple):
+    """A change to a field of one operation in the delta."""
 
     place: int
-    """The key's index in the delta."""
-    is_renamed: bool
+    """The operation's index."""
+    field: str
 
 
-def key_edit_in(label: str) -> KeyEdit | None:
-    """Return which key a label gives another name or value, or None if it describes some other change."""
-    found = _KEY_OR_VALUE.match(label)
-    return KeyEdit(int(found[1]), is_renamed=found[2] == "key") if found else None
+def delta_edit_in(label: str) -> DeltaEdit | None:
+    """Return which field of which operation a label has changed, or None if it describes some other change."""
+    found = _DELTA_FIELD.match(label)
+    return DeltaEdit(int(found[1]), found[2]) if found else None
 
 
 def key_in(label: str) -> str | None:

@@ -17,11 +17,17 @@ from scapy.utils import EDecimal
 from scapy_chitchat.capture.generated_cases import ENDS, SWEEP_EPOCH
 from scapy_chitchat.capture.mutation_labels import Change, assignment
 from scapy_chitchat.fuzz.strategies.real_keys import MAX_KEYS
-from scapy_chitchat.fuzz.strategies.swept_keys import KEY_NAMES, TEXTS, first_of_each_pattern, key_changes
+from scapy_chitchat.fuzz.strategies.swept_keys import (
+    KEY_NAMES,
+    TEXTS,
+    first_of_each_pattern,
+    for_fresh_node,
+    key_changes,
+)
 from scapy_chitchat.net.addresses import ADDRESS_SIZES
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.records.codec import DecodeError, decode
-from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.sections import delta_of, keys_of
 from scapy_chitchat.replay.safety.gate import is_from_network, is_unsafe_case
 from scapy_chitchat.util.units import MILLISECOND
 from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
@@ -160,8 +166,15 @@ class _Changed(NamedTuple):
 def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Changed]]:
     yield from _Mutator(original).all_changes()
     message = decode(original)
-    for change, data in key_changes(message, keys, _sample(delta_of(message))):
-        yield change, _Changed(data)
+    if not keys_of(delta_of(message)):
+        return
+    storable = for_fresh_node(message)
+    is_rebuilt = storable is not message
+    if is_rebuilt:
+        for change, changed in _Mutator(encode(storable)).changes_in_list("delta", only=KeyValueOp):
+            yield change._replace(is_rebuilt=True), changed
+    for change, data in key_changes(storable, keys):
+        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data)
 
 
 class _Mutator:
@@ -186,13 +199,15 @@ class _Mutator:
                     with suppress(UnbuildableError):  # such as for a version that doesn't have one of the values
                         yield Change(assignment(field.name, value)), self._with_own_field(depth, field, value)
                 if field.holds_packets:
-                    yield from self._changes_in_list(field.name)
+                    yield from self.changes_in_list(field.name)
 
-    def _changes_in_list(self, name: str) -> Iterator[tuple[Change, _Changed]]:
-        """Do the same for the fields of a list's items or blocks."""
+    def changes_in_list(self, name: str, only: type[Packet] = Packet) -> Iterator[tuple[Change, _Changed]]:
+        """Do the same for the fields of a list's items or blocks, or ``only`` for those of one kind."""
         elements = self._message.payload.getfieldval(name)
         for index in _sample(elements):
             element = elements[index]
+            if not isinstance(element, only):
+                continue
             key = element.key if isinstance(element, KeyValueOp) else None
             for field in _fields_of(element):
                 for value in _values_for(field, element):
@@ -225,7 +240,7 @@ def _fields_of(layer: Packet) -> list[BareField]:
     return [inner(field) for field in layer.fields_desc if is_on_wire(field, layer)]
 
 
-def _sample(items: Sequence[object]) -> list[int]:
+def _sample(items: Sequence[Packet]) -> list[int]:
     """Return the indexes of the first two items and the last one of each kind."""
     by_kind = defaultdict(list)
     for index, item in enumerate(items):

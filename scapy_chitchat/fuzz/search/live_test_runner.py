@@ -8,14 +8,14 @@ a fresh node alone. Finding every bug is left to ``fuzz run``.
 import socket
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.life_cycle import dying_heartbeats, seconds_until_dead
-from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, QUICK_WAIT_AFTER_DEATH
+from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT_AFTER_DEATH
 from scapy_chitchat.fuzz.search.shared_node import Guest, SharedNode, batches, guests_of
 from scapy_chitchat.fuzz.search.step_watcher import repeat_patience
 from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
@@ -32,6 +32,9 @@ from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_U64
 
 _HEARTBEATS_TO_LIVE = 3
+
+_LISTENER_WAIT = 0.05
+"""Seconds between storing the members and their first heartbeats. A node soon forgets a member that is never live."""
 
 _REACTION = QUICK_WAIT_AFTER_DEATH
 """Seconds for the application to react once chitchat has noticed a change. This allows for a timer of one second."""
@@ -67,7 +70,11 @@ class LiveTestRunner:
         self._test = test
         self._supervision = supervision
         self._explain = explain
-        self._own_address = ""
+        # The node passes everything on to its members, and a case's address may belong to a real node on this machine.
+        host, _, *zone = target.sockets.own_address
+        self._socket = udp_socket(socket.AF_INET6 if zone else socket.AF_INET)
+        self._socket.setblocking(False)
+        self._socket.bind((host, 0, *zone))
         self._patience = target.prober.patience
         self._doing = ""
         self._live_members = 0
@@ -77,15 +84,8 @@ class LiveTestRunner:
         """Test the cases, until the node fails or the time is up. Raises TargetDownError and ReplayStoppedError."""
         target = self._target
         target.prober.know_cluster(self._supervision.cluster_id)
-        host, _, *zone = target.sockets.own_address
-        with (
-            udp_socket(socket.AF_INET6 if zone else socket.AF_INET) as own_socket,
-            target.waiter.until(time.monotonic() + self._supervision.seconds),
-            suppress(TimeUpError),
-        ):
-            # The node passes everything on to its members, and a case's address may belong to a real node here.
-            own_socket.bind((host, 0, *zone))
-            self._own_address = join_address(*own_socket.getsockname()[:2])
+        deadline = time.monotonic() + self._supervision.seconds
+        with closing(self._socket), target.waiter.until(deadline), suppress(TimeUpError):
             try:
                 self._test_all()
                 self._test.progress = Progress.FINISHED
@@ -101,6 +101,7 @@ class LiveTestRunner:
             if test.stop:
                 self._find_culprit(batch)
                 return
+            self._require_own_round(life)
             test.has_survivors = True
             test.survived += self._live_members
             test.never_live += len(life.max_versions) - self._live_members
@@ -126,7 +127,7 @@ class LiveTestRunner:
             self._test.stop, self._test.culprit = stop, Culprit(case, is_renamed=True)
 
     def _shared_life(self, guests: list[Guest]) -> _Life:
-        shared = SharedNode(self._target.prober.context.receiver, self._own_address)
+        shared = SharedNode(self._target.prober.context.receiver, join_address(*self._socket.getsockname()[:2]))
         for guest in guests:
             shared.add(guest)
         return _Life(shared.messages(), {update.member: len(update.ops) for update in shared.updates})
@@ -147,9 +148,10 @@ class LiveTestRunner:
             target.send(life.messages, self._patience)
             # Our probes claim to know all about these members. Otherwise, every answer would contain their keys.
             target.prober.probe_digest = [entry(member, 0, 0, MAX_U64) for member in members]
-            self._wait(QUICK_WAIT)
+            self._wait(_LISTENER_WAIT)
 
             step = Step.LIVE
+            self._has_heard_node()  # only what it sends from now on counts
             target.play([heartbeat] * _HEARTBEATS_TO_LIVE)
             self._await_round()
             self._live_members = self._count_live(life)
@@ -187,6 +189,21 @@ class LiveTestRunner:
             raise _NodeFailedError(gossip_round.failure)
         if not gossip_round.has_happened:
             raise _NoRoundError
+
+    def _require_own_round(self, life: _Life) -> None:
+        """Check that the node has contacted its members, if a peer's message could have passed for a round."""
+        prober = self._target.prober
+        peers = prober.view.generations.keys() - life.max_versions.keys() - {prober.context.receiver}
+        if peers and not self._has_heard_node():
+            raise _NoRoundError
+
+    def _has_heard_node(self) -> bool:
+        """Empty the members' socket, and return True if the node has sent anything to it."""
+        ports = set()
+        with suppress(BlockingIOError):
+            while True:
+                ports.add(self._socket.recvfrom(1)[1][1])
+        return self._target.launcher.address[1] in ports
 
     def _wait(self, seconds: float) -> None:
         """Wait, and keep checking the node and its peers."""

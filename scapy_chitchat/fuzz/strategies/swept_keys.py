@@ -5,7 +5,7 @@ Keys with the same pattern, such as ``shard:0`` and ``shard:15``, are presumably
 first one is changed. Its wrong values and names are those of the ``keys`` strategy (see real_keys.py).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from operator import attrgetter
 
@@ -17,7 +17,7 @@ from scapy_chitchat.fuzz.strategies.draw import EDGE_TEXTS
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.real_keys import RealKeys
 from scapy_chitchat.net.hosts import has_other_host
-from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeOp, SynAck
+from scapy_chitchat.records.classes import KeyValueOp, Message, NodeOp, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, keys_of, named_nodes, sections
@@ -50,38 +50,20 @@ def first_of_each_pattern(message: Message) -> list[int]:
     return list(indexes.values())
 
 
-def key_changes(message: Message, firsts: list[int], sampled: Iterable[int]) -> Iterator[tuple[Change, bytes]]:
-    """Yield each change to a key, along with the changed message.
-
-    ``firsts``: the indexes of the keys that get every change. ``sampled``: those of the items whose fields have been
-    mutated in the original message. If a node ignores the keys there, it has to get their new values here.
-    """
-    original = delta_of(message)
-    keys = {index: op for index in sorted({*firsts, *sampled}) if type(op := original[index]) is KeyValueOp}
-    if not keys:
-        return
-    carrier = _for_fresh_node(message)
-    is_rebuilt = carrier is not message
+def key_changes(message: SynAck, indexes: list[int]) -> Iterator[tuple[Change, bytes]]:
+    """Yield each change to the keys with these indexes in the delta, along with the changed message."""
     members = [member.node_id for member in named_nodes(message)]
-    for index, op in keys.items():
+    for index in indexes:
+        before, (op,), after = message.delta[:index], keys_of([message.delta[index]]), message.delta[index + 1 :]
+        yield Change(f"delta[{index}] left out", op.key), encode(structs.replace(message, delta=(*before, *after)))
+
         edits = [("value", text) for text in TEXTS]
         edits += [("status", status.name) for status in DeletionStatus]
-        if index == min(keys):  # these names have nothing to do with the original one, so once is enough
-            edits += [("key", name) for name in KEY_NAMES]
-        replacements: list[tuple[str, tuple[DeltaItem, ...]]] = []
-        if index in firsts:
-            edits += [*_derived_edits(op), *_member_names(op, members)]
-            replacements.append((f"delta[{index}] left out", ()))
-        for field, value in edits:
-            replacements.append(
-                (assignment(f"delta[{index}].{field}", value), (structs.replace(op, **{field: value}),))
-            )
-
-        before, after = carrier.delta[:index], carrier.delta[index + 1 :]
-        for text, items in replacements:
+        for field, value in (*edits, *_derived_edits(op), *_member_names(op, members)):
+            changed = structs.replace(op, **{field: value})
             with suppress(ValueError):  # a string is too long for its length field
-                data = encode(structs.replace(carrier, delta=(*before, *items, *after)))
-                yield Change(text, op.key, is_rebuilt), data
+                data = encode(structs.replace(message, delta=(*before, changed, *after)))
+                yield Change(assignment(f"delta[{index}].{field}", value), op.key), data
 
 
 def _derived_edits(op: KeyValueOp) -> list[_Edit]:
@@ -102,7 +84,7 @@ def _member_names(op: KeyValueOp, members: list[str]) -> list[_Edit]:
     return [("value", name) for name in names if not has_other_host(op.key, name, bare_names=True)]
 
 
-def _for_fresh_node(message: Message) -> SynAck:
+def for_fresh_node(message: Message) -> SynAck:
     """Return the message if a fresh node would store all its keys, or else a SynAck with the same delta that works."""
     listed = set(map(id_of, digest_of(message)))
     with_keys = [section for section in sections(delta_of(message)) if keys_of(section.changes)]

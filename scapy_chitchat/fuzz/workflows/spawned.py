@@ -2,7 +2,7 @@
 """Lends a target to ``replay --spawn``, which restarts it, asks why it has stopped, and tests live members on it."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 
 from scapy_chitchat.capture.mutation_labels import key_in
@@ -52,6 +52,11 @@ class SpawnedTarget(SpawnedNode):
         launcher.watchdog = launcher.watchdog or Watchdog()
         with _stopping_the_replay():
             self._target.start(with_oracles=False)
+
+    def send(self, messages: Iterable[bytes]) -> None:
+        """Send messages that have already been checked, and wait until the node has read them."""
+        self._target.send(messages)
+        self._target.prober.ask_all()
 
     def await_idle(self) -> None:
         """Wait until the node has finished reacting to a message, or has crashed."""

@@ -101,6 +101,9 @@ class LiveTest:
 
     def __init__(self) -> None:
         self._cases: dict[object, StoredCase] = {}
+        self._added: set[ChitchatId] = set()
+        self.has_leftovers = False
+        """True once a fresh node has got an earlier case's member from somewhere else."""
         self.progress = Progress.UNFINISHED
         self.survived = 0
         """How many members were seen to be live on a node that then survived their departure."""
@@ -118,6 +121,10 @@ class LiveTest:
 
     def add(self, case: StoredCase, view: NodeView) -> None:
         """Keep a case that has ended, with its members as they are in its node's ``view``."""
+        others = view.members.keys() - case.added
+        has_peer = len(others - self._added) > 1  # the node lists itself too
+        self.has_leftovers |= has_peer and not others.isdisjoint(self._added)
+        self._added.update(case.added)
         members = []
         for member in case.added:
             entry = view.members.get(member)
@@ -148,14 +155,16 @@ class LiveTest:
 
     def gaps(self, *, is_sweep: bool) -> Iterator[str]:
         """Yield the warnings about what the user's own choices have left untested."""
+        if self.has_leftovers:
+            yield "a peer gave the node members from earlier cases, which can hide a later case: start it without seeds"
         if self.stop:
             if not self._is_failure(self.stop, is_sweep=is_sweep) and self._is_cut_short:
                 yield "; ".join(self._stop_lines(self.stop, is_sweep=is_sweep))
         elif self.progress is Progress.NO_ROUND:
-            yield "the members weren't tested as live ones, because the node had no gossip round: shorten its interval"
+            yield "the members never became live, because the node had no gossip round: shorten its interval"
         elif self.progress is Progress.UNFINISHED and self._cases:
             members = "some of the members" if self.survived else "the members"
-            yield f"{members} weren't tested as live ones, because the replay ended early"
+            yield f"{members} weren't tested while live, because the replay ended early"
 
     def accepted(self) -> Iterator[str]:
         """Yield the line about a known cause that hasn't kept anything else from being tested."""
@@ -177,7 +186,7 @@ class LiveTest:
         if not self._is_cut_short:
             return
         if stop.cause.is_known:
-            yield "that cause has kept the other members from being tested as live ones: leave out the cases with it"
+            yield "that cause ended the live test early, so it may hide others: leave out the cases that trigger it"
         else:
             yield "other cases may fail too: to list every bug, run 'fuzz run --capture FILE' with your real gossip"
 
@@ -185,7 +194,7 @@ class LiveTest:
         for_one, for_several = stop.step.value
         if self.culprit:
             case = self.culprit.case
-            renamed = ", under another name than the node's own" if self.culprit.is_renamed else ""
+            renamed = ", under a name other than the node's own" if self.culprit.is_renamed else ""
             label = f"  # {one_line(case.comment)}" if case.comment else ""
             return stop.cause.explaining(f"frame {case.frame} stopped the node {for_one}{renamed}") + label
         is_searched = self.progress is Progress.FINISHED

@@ -56,7 +56,7 @@ class RestartingChannel(OutcomeChannel):
         self._previous: Datagram | None = None
         self._previous_at = 0.0
         """When that message was sent, by the monotonic clock."""
-        self._case: StoredCase | None = None
+        self.case: StoredCase | None = None
         """The case that the running node has been started for, if any."""
 
     def _require_node(self) -> None:
@@ -86,7 +86,7 @@ class RestartingChannel(OutcomeChannel):
         if needs_fresh_node and not self.spawned.is_fresh:
             self._restart()
         if needs_fresh_node:
-            self._case = StoredCase()
+            self.case = StoredCase()
         try:
             super().send(message)
         except StoppedEarlierError:
@@ -107,8 +107,8 @@ class RestartingChannel(OutcomeChannel):
             self.stops.add(sent.frame, cause)
         if self._is_sending_mutation:
             self.keys.add(sent.message, comment, changes, cause)
-        if self._case:
-            self._case.add(sent, comment, changes)
+        if self.case:
+            self.case.add(sent, comment, changes)
         super()._conclude(sent, changes, cause)
 
     def finish(self, patience: float) -> None:
@@ -132,8 +132,8 @@ class RestartingChannel(OutcomeChannel):
             self._recover()
             return
         self.check_peers(self._view.members)
-        if self._case:
-            self.live_test.add(self._case, self._view)
+        if self.case:
+            self.live_test.add(self.case, self._view)
 
     def check_peers(self, members: Iterable[ChitchatId]) -> None:
         """Raise ReplayStoppedError if one of the members that the node lists is a peer on another machine."""
@@ -168,7 +168,7 @@ class RestartingChannel(OutcomeChannel):
 
     def _restart(self) -> None:
         self.has_lost_messages = self._previous is not None
-        self._case = None
+        self.case = None
         self.restart_process()
         self._channel.change_port()
         self._view.start_over()

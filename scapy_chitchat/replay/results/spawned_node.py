@@ -38,6 +38,10 @@ class SpawnedNode(ABC):
         """Replace the process, and wait until the new one answers. Raises ReplayStoppedError."""
 
     @abstractmethod
+    def send(self, messages: Iterable[bytes]) -> None:
+        """Send messages that have already been checked, and wait until the node has read them."""
+
+    @abstractmethod
     def await_idle(self) -> None:
         """Wait until the node has finished reacting to a message, or has crashed."""
 

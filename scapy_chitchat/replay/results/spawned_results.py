@@ -24,7 +24,7 @@ class SpawnedResults:
         self._messages = messages
 
     def run_live_test(self, cluster_id: str | None, show_progress: Callable[[str], None]) -> None:
-        """Run the live test if there is time for it, and leave a fresh node behind. Raises ReplayStoppedError."""
+        """Run the live test if there is time for it, and put the node back as it was. Raises ReplayStoppedError."""
         channel, clock = self._channel, self._messages.clock
         if cluster_id is None or not self.live_test.cases or self._messages.tally.ended_early:
             return
@@ -41,8 +41,8 @@ class SpawnedResults:
                 with suppress(ReplayStoppedError):
                     channel.restart_process()
             raise
-        if not channel.spawned.is_fresh:
-            channel.restart_process()
+        restart()
+        channel.spawned.send(channel.case.messages if channel.case else [])
 
     def failures(self) -> list[str]:
         """Return the causes that the user hasn't accepted, and what a sweep has failed to test."""

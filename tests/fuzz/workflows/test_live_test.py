@@ -16,6 +16,7 @@ from scapy_chitchat.fuzz.search.live_test_runner import LiveTestRunner
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import COMMAND, run
 from tests.support.namespaces import linked_namespaces
+from tests.support.peers import running_nodes
 from tests.support.private_network import enter_namespace
 from tests.support.releases import NEWEST
 from tests.support.shard_router import CLUSTER_ID, captured_syn_ack, router_command
@@ -105,10 +106,12 @@ def test_names_that_would_overflow_one_digest_get_several_nodes_even_without_a_c
     assert result.returncode == 0
 
 
-def test_node_under_test_is_verified_first_and_ends_up_fresh(peer):
+def test_node_under_test_ends_up_with_only_the_last_case(peer):
     with NodeUnderTest(plain_node(peer), cluster_id="demo") as node:
-        assert replay_captures([ROLE], node, each=True, fresh=True).ok
-        assert [member.node_id for member in probe(node.address, "demo").members] == ["dut"]
+        assert replay_captures([introduces({"rank": rank}) for rank in "12"], node, each=True, fresh=True).ok
+        members = {member.node_id: member for member in probe(node.address, "demo").members}
+    assert members.keys() == {"dave", "dut"}
+    assert [key.value for key in members["dave"].keys] == ["2"]
 
 
 @pytest.mark.long
@@ -167,7 +170,7 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
     (tmp_path / "known").write_text("src/bin/job-runner.rs:*\n")
     cases = picked(introduces({"zone": "a"}), VALUES)
     _, code, errors = replay(job_runner, saved(cases[:2]), "--known", tmp_path / "known", cluster_id="jobs")
-    assert errors[-1].startswith("that cause has kept the other members from being tested")
+    assert errors[-1].startswith("that cause ended the live test")
     assert code == 1
     _, code, (warning,) = replay(job_runner, saved(cases[:1]), "--known", tmp_path / "known", cluster_id="jobs")
     assert warning.startswith("known: frame 1 stopped the node once its member was live")
@@ -191,9 +194,22 @@ def test_node_without_gossip_rounds_gets_a_warning(peer, monkeypatch):
         assert replay_captures([ROLE], node, each=True, fresh=True).ok
 
 
+def test_a_peers_messages_do_not_pass_for_rounds_and_its_leftovers_get_a_warning(peer, saved):
+    settings = {"version": NEWEST, "node_id": "peer", "cluster_id": "demo", "listen": "127.0.0.1:7291", "interval": 50}
+    capture = saved([introduces({"rank": "1"}, others=others) for others in (["erin"], [])])
+    with running_nodes(settings | {"seeds": ["127.0.0.1:7290"]}):
+        options = "--fresh", "--rate", "2", "--to", "127.0.0.1:7290"
+        _, code, warnings = replay(plain_node(peer, NO_ROUNDS), capture, *options)
+    assert [warning.partition(",")[0] for warning in warnings] == [
+        "a peer gave the node members from earlier cases",
+        "the members never became live",
+    ]
+    assert code == 0
+
+
 def test_time_limit_ends_the_live_test_with_a_warning(peer):
     node = NodeUnderTest(plain_node(peer, NO_ROUNDS), cluster_id="demo")
-    with node, pytest.warns(UserWarning, match="weren't tested as live ones, because the replay ended early"):
+    with node, pytest.warns(UserWarning, match="weren't tested while live, because the replay ended early"):
         assert replay_captures([ROLE], node, each=True, fresh=True, seconds=2).ok
 
 
@@ -209,7 +225,7 @@ def test_no_signal_during_the_live_test_leaves_a_node_running(peer, saved, tmp_p
         process.send_signal(getattr(signal, name))
         _, errors = process.communicate()
     wait_until(lambda: not any(map(is_running, pids.read_text().split())))
-    assert name == "SIGKILL" or "weren't tested as live ones" in errors
+    assert name == "SIGKILL" or "weren't tested while live" in errors
 
 
 # --- safety ---

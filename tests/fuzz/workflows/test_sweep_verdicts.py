@@ -93,6 +93,14 @@ def test_sweep_fails_if_no_node_stored_its_key(peer, saved, name, write):
     assert replay(plain_node(peer), saved(cases[:3] + cases[-1:], write))[1:] == (0, [])
 
 
+@pytest.mark.parametrize("field", ["key", "version", "status"])
+def test_any_field_of_a_later_key_needs_the_rebuilt_mutations_and_passes_with_them(peer, saved, field):
+    cases = picked(introduces({"a": "1", "b": "2"}, after=17), rf"delta\[2\]\.{field} ")
+    as_captured = [case for case in cases if b"SynAck" not in case.comment]
+    assert "1 key ('b')" in replay(plain_node(peer), saved(as_captured)).errors[0]
+    assert replay(plain_node(peer), saved(cases), "--known", "crate").code == 0
+
+
 def test_key_that_is_stored_unchanged_is_no_evidence_for_its_mutations(peer, saved):
     packet = introduces({"a": "1", "b": "2"}, after=17)
     cases = picked(packet, r"delta\[1\]\.value ")[:1] + picked(packet, r"delta\[2\]\.value ")[-1:]
