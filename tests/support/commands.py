@@ -21,7 +21,7 @@ from typing import IO, Any, NamedTuple
 from unittest.mock import patch
 
 from scapy_chitchat.cli import main
-from scapy_chitchat.util import workers
+from scapy_chitchat.util import signals, workers
 from tests.support.private_network import is_in_private_network
 
 PROGRAM = "from scapy_chitchat.cli import main; main()"
@@ -62,6 +62,7 @@ def run(
         ]
         stack.enter_context(restoring_process_state())
         stack.enter_context(patch.object(workers, "get_context", lambda _: worker_context()))
+        stack.enter_context(patch.object(signals, "Waker", lambda _: None))  # its thread would outlive the command
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
         stack.enter_context(patch.object(sys, "argv", ["scapy-chitchat", *map(str, arguments)]))

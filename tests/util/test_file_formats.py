@@ -6,7 +6,7 @@ from codecs import BOM_UTF16_BE
 
 import pytest
 
-from scapy_chitchat.cli.commands.fuzz.run import ResultOptions
+from scapy_chitchat.cli.options.known import read_known
 from scapy_chitchat.fuzz.findings.finding import read_finding
 from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.util.file_formats import Format, NewerFormat, text_of
@@ -119,8 +119,8 @@ def test_cluster_file_can_have_a_windows_encoding(save_as_windows_does, tmp_path
 def test_known_findings_file_can_have_a_windows_encoding(save_as_windows_does, tmp_path):
     original = RELEASED_FOLDER / "known.txt"
     copy = save_as_windows_does(original, tmp_path / "known.txt")
-    expected = ResultOptions(known=str(original)).known_findings().patterns
-    assert ResultOptions(known=str(copy)).known_findings().patterns == expected
+    expected = read_known(str(original)).patterns
+    assert read_known(str(copy)).patterns == expected
 
 
 def test_finding_json_can_have_a_windows_encoding(save_as_windows_does, tmp_path):

@@ -11,7 +11,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import cast
+from types import FrameType
 
 from scapy_chitchat.util.outputs.closed_output import DiscardingWriter
 from scapy_chitchat.util.outputs.files import OPEN_OUTPUTS
@@ -32,10 +32,9 @@ if sys.platform == "win32":
         interrupt_main(_WAKE_UP)  # takes effect when a blocked read returns
 
 else:
-    _WAKE_UP = signal.SIGURG  # ignored by default, and not used for anything else here
+    from scapy_chitchat.util.waker import wake_main_thread as _wake_main_thread
 
-    def _wake_main_thread() -> None:
-        signal.pthread_kill(cast(int, threading.main_thread().ident), _WAKE_UP)
+    _WAKE_UP = signal.SIGURG
 
 
 @contextmanager
@@ -51,25 +50,31 @@ def watching_reader(stop: Callable[[], None], is_endless: Callable[[], bool] = l
         return
     finished = threading.Event()
     is_armed = True
+    is_due = False
 
-    def handle_wake_up(*_: object) -> None:
+    def handle_wake_up(number: int, frame: FrameType | None) -> None:
         nonlocal is_armed
-        if is_armed:
+        if callable(previous_handler):  # signals.py uses the same signal
+            previous_handler(number, frame)
+        if is_armed and is_due:
             is_armed = False
             stop()
 
     def watch() -> None:
+        nonlocal is_due
         while not output.has_lost_reader():
             if finished.wait(_CHECK_INTERVAL):
                 return
         finished.wait(GRACE_SECONDS)
         # A signal that arrives just before a blocking call doesn't interrupt it, so repeat it until it is handled.
         while is_armed and is_endless():
+            is_due = True
             _wake_main_thread()
             finished.wait(_CHECK_INTERVAL)
 
     thread = threading.Thread(target=watch, name="reader watch", daemon=True)
-    previous_handler = signal.signal(_WAKE_UP, handle_wake_up)
+    previous_handler = signal.getsignal(_WAKE_UP)
+    signal.signal(_WAKE_UP, handle_wake_up)
     thread.start()
     try:
         yield
