@@ -7,6 +7,7 @@ import tempfile
 import time
 from typing import IO, NamedTuple
 
+from scapy_chitchat.fuzz.log_pipe import LogPipe
 from scapy_chitchat.fuzz.panic_mentions import mask_harmless_mentions
 
 MAX_LOG = 64 * 1024
@@ -209,6 +210,7 @@ class NodeLog:
 
     def __init__(self) -> None:
         self.file: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115
+        self._pipe: LogPipe | None = None
         self._test_start: int | None = None
         """The offset at which the test began, or None while the node is still starting."""
         self._searched = 0
@@ -216,7 +218,14 @@ class NodeLog:
         self._panic_chunk: int | None = None
         """The offset of the chunk with the first panic of the test."""
 
+    def open_pipe(self) -> LogPipe:
+        """Return the pipe through which the process writes to this log."""
+        self._pipe = LogPipe(self.file)
+        return self._pipe
+
     def _size(self) -> int:
+        if self._pipe:
+            self._pipe.drain()
         return os.fstat(self.file.fileno()).st_size
 
     def _read(self, start: int, size: int) -> str:

@@ -24,7 +24,7 @@ from pathlib import Path
 
 import scapy_chitchat.fuzz.procfs as procfs
 from scapy_chitchat.fuzz.log import NodeLog, last_words
-from scapy_chitchat.fuzz.watchdog import END, SCRIPT, marked_pids
+from scapy_chitchat.fuzz.watchdog import END, SCRIPT, Family
 from scapy_chitchat.util.text import printable
 
 
@@ -110,6 +110,14 @@ class Watchdog:
         """Tell the watchdog which process group to stop, or 0 for none."""
         self._tell(b"%d\n" % group)
 
+    def announcement(self) -> Callable[[], None] | None:
+        """Return the function with which a new process tells the watchdog its group, before it runs its command.
+
+        If we did that ourselves, we could be killed first.
+        """
+        is_running = self._process is not None and self._process.poll() is None  # or the child would get SIGPIPE
+        return (lambda: self.watch(os.getpid())) if is_running else None
+
     def _tell(self, line: bytes) -> None:
         if self._process and self._process.stdin:
             with suppress(BrokenPipeError):
@@ -146,21 +154,25 @@ class Process:
             raise TargetDownError(f"cannot start {command!r}: the command is empty")
         self.log = NodeLog()
         self._watchdog = watchdog or Watchdog()
+        self._output = self.log.open_pipe()
         self._owns_watchdog = watchdog is None
         try:
             self._process = subprocess.Popen(
                 words,
                 stdin=subprocess.PIPE,
-                stdout=self.log.file,
-                stderr=self.log.file,
+                stdout=self._output.writer,
+                stderr=self._output.writer,
+                pass_fds=[self._output.reader],  # or a wrapper that cleans up after we are killed would get SIGPIPE
                 start_new_session=True,
+                preexec_fn=self._watchdog.announcement(),
                 env={**os.environ, **environment, MARK: self._watchdog.token},
             )
         except OSError as error:
             self._release_watchdog()
-            self.log.file.close()
+            self._output.close_file()
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
-        self._watchdog.watch(self.pid)
+        finally:
+            os.close(self._output.writer)
         self.is_wrapper = True
         """Whether this may be a wrapper, such as a shell. False once we know it is the node and has no children."""
 
@@ -216,27 +228,26 @@ class Process:
         self.wait(seconds)
 
     def end(self, seconds: float = 0.0) -> None:
-        """Kill the process and its descendants. A wrapper first gets SIGTERM, and ``seconds`` to clean up.
+        """Kill the process and its descendants, and wait until they have exited.
 
-        The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
+        A wrapper first gets SIGTERM, and ``seconds`` to clean up. The node itself gets no SIGTERM, because an
+        orderly shutdown would slow every restart.
         """
         descendants = procfs.descendants(self.pid)
-        is_wrapper = self.is_wrapper or bool(descendants)
+        family = Family(self.pid, f"{MARK}={self._watchdog.token}")
         try:
-            if is_wrapper:
+            if self.is_wrapper or descendants:
+                family.scan()
                 self.terminate(seconds)
         finally:  # even after Ctrl-C
             self._signal_group(signal.SIGKILL)
-            marked = marked_pids(f"{MARK}={self._watchdog.token}") if is_wrapper else []
-            for pid in marked:
-                with suppress(ProcessLookupError, PermissionError):
-                    os.kill(pid, signal.SIGKILL)
+            family.kill()
             self._release_watchdog()
             self._process.wait()
-            self._reap(descendants, marked)
+            self._reap(descendants, family.seen)
             if self._process.stdin:
                 self._process.stdin.close()
-            self.log.file.close()
+            self._output.close_file()
 
     def _release_watchdog(self) -> None:
         """Keep the watchdog away from the group's ID, before another process can reuse it."""
@@ -245,7 +256,7 @@ class Process:
         else:
             self._watchdog.watch(0)
 
-    def _reap(self, descendants: list[int], killed: list[int]) -> None:
+    def _reap(self, descendants: list[int], killed: set[int]) -> None:
         """Wait for the killed descendants. If we are PID 1 in a container, they would otherwise stay zombies."""
         with suppress(ChildProcessError):
             while True:  # raises ChildProcessError once the group is empty

@@ -23,18 +23,53 @@ CLEANUP_SECONDS = 5.0
 """How long a wrapper such as ``docker run`` gets to stop its node after SIGTERM."""
 
 
-def marked_pids(variable: str) -> list[int]:
-    """Return the processes that have ``variable`` (NAME=VALUE) in their environment, as far as /proc shows them."""
+def all_pids() -> set[int]:
+    """Return the IDs of all processes, as far as /proc shows them."""
     try:
-        pids = [int(name) for name in os.listdir("/proc") if name.isdigit()]
+        return {int(name) for name in os.listdir("/proc") if name.isdigit()}
     except OSError:
-        return []
-    return [pid for pid in pids if f"{variable}\0".encode() in _environment(pid)]
+        return set()
 
 
-def _environment(pid: int) -> bytes:
+class Family:
+    """The processes of one command: those in its process ``group``, or with the ``mark`` in their environment."""
+
+    def __init__(self, group: int, mark: str) -> None:
+        """``group``: 0 if it's unknown. ``mark``: NAME=VALUE."""
+        self._group = group or -1  # in a container, processes from outside seem to be in group 0
+        self._mark = f"{mark}\0".encode()
+        self.seen: set[int] = set()
+        """The members that any scan has found."""
+
+    def scan(self) -> set[int]:
+        """Return the members that haven't exited. Scan before any signal, since a dying process loses its mark."""
+        found = {pid for pid in all_pids() if _group_of(pid) == self._group or self._mark in _read(pid, "environ")}
+        self.seen |= found
+        return found
+
+    def kill(self) -> None:
+        """Kill the members, and wait until they have all exited, but for at most CLEANUP_SECONDS."""
+        deadline = time.monotonic() + CLEANUP_SECONDS
+        while time.monotonic() < deadline:
+            killed = [pid for pid in self.scan() if _send(pid, signal.SIGKILL)]  # one of them may just have forked
+            dying = [pid for pid in self.seen if _group_of(pid) is not None and _send(pid, 0)]
+            if not killed and not dying:
+                return
+            time.sleep(0.001)
+
+
+def _group_of(pid: int) -> int | None:
+    """Return a process's group, or None once all its threads have exited, and so have released its files and locks."""
+    fields = _read(pid, "stat").rpartition(b")")[2].split()  # see proc_pid_stat(5)
+    if not fields:
+        return None
+    state, group, threads = fields[0], int(fields[2]), int(fields[17])
+    return None if state in (b"Z", b"X") and threads <= 1 else group
+
+
+def _read(pid: int, name: str) -> bytes:
     try:
-        with open(f"/proc/{pid}/environ", "rb") as file:
+        with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:
             return file.read()
     except OSError:
         return b""
@@ -65,10 +100,11 @@ def main() -> None:
         if line == END:
             break
         group = int(line)
-    if group:  # 0 if the fuzzer died while it was starting a node
+    family = Family(group, sys.argv[1])
+    family.scan()
+    if group:  # 0 between two nodes
         _stop_group(group)
-    for pid in marked_pids(sys.argv[1]):
-        _send(pid, signal.SIGKILL)
+    family.kill()
 
 
 if __name__ == "__main__":
