@@ -14,13 +14,16 @@ from scapy_chitchat.util.text import without_middle
 REBUILT_NOTE = "in a SynAck from version 0"
 """Says that the key was mutated in another message, because a fresh node would ignore it in the original one."""
 
+REWRITTEN_NOTE = " (rewritten)"
+"""Ends a label, or any other comment, if a replay has changed the message, so that the rest may no longer be true."""
+
 _MAX_REPEATED = 16
 """Longer bytes are abbreviated, and so is a longer string that only repeats one character."""
 
 _MAX_QUOTED = 64
 """Any longer string is abbreviated."""
 
-_NUMBER = re.compile(r" mutation=\d+\Z")
+_NUMBER = re.compile(rf" mutation=\d+(?:{re.escape(REWRITTEN_NOTE)})?\Z")
 _DELTA_FIELD = re.compile(r"delta\[(\d{1,9})\]\.(\w+) = ")
 _KEY = re.compile(rf""" \(key ('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")\)(?: {REBUILT_NOTE})?{_NUMBER.pattern}""")
 

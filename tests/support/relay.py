@@ -24,9 +24,21 @@ class Relay(AbstractContextManager):
     """Forwards between ``address`` and a node. Each client has a thread per direction, with its own random delays.
 
     ``max_delay``: in seconds, for each datagram. ``loss``: the share of datagrams to drop, which you can change later.
+    ``repeats``: the share of answers to deliver twice. ``keeps_order``: False to let a datagram overtake another one
+    from the same socket.
     """
 
-    def __init__(self, node: tuple[str, int], *, seed: int, max_delay: float = 0.0, loss: float = 0.0) -> None:
+    def __init__(
+        self,
+        node: tuple[str, int],
+        *,
+        seed: int,
+        max_delay: float = 0.0,
+        loss: float = 0.0,
+        repeats: float = 0.0,
+        keeps_order: bool = True,
+    ) -> None:
+        self._repeats, self._keeps_order = repeats, keeps_order
         self.loss = loss
         self.log: list[Relayed] = []
         self._node, self._max_delay = node, max_delay
@@ -78,8 +90,20 @@ class Relay(AbstractContextManager):
     def _forward(self, client, is_request, datagrams, opened, destination, seed) -> None:
         rng = random.Random(seed)
         for data in datagrams:
-            time.sleep(self._max_delay * rng.random() ** 3)  # mostly short, so that the long ones get overtaken
+            delay = self._max_delay * rng.random() ** 3  # mostly short, so that the long ones get overtaken
+            if self._keeps_order:
+                time.sleep(delay)
             is_lost = rng.random() < self.loss
             self.log.append(Relayed(client, is_request, data, is_lost))
-            if not is_lost:
+            if is_lost:
+                continue
+            if self._keeps_order:
                 opened.sendto(data, destination)
+            else:
+                self._start(self._send_later, delay, opened, data, destination)
+            if self._repeats and not is_request and rng.random() < self._repeats:
+                opened.sendto(data, destination)
+
+    def _send_later(self, delay, opened, data, destination) -> None:
+        time.sleep(delay)
+        opened.sendto(data, destination)

@@ -259,11 +259,8 @@ class Probe:
             trouble=trouble,
         )
 
-    def refresh(self, line: Line, syn_ack: bytes = b"") -> str:
-        """Fetch what has changed since the last call. Return why that is incomplete, or "". Raises ProbeError.
-
-        ``syn_ack``: the node's answer to a Syn with our current digest, if the caller has just sent one itself.
-        """
+    def refresh(self, line: Line) -> str:
+        """Fetch what has changed since the last call. Return why that is incomplete, or "". Raises ProbeError."""
         self.line = line
         is_first = not self.answer_sizes
         self.collected.has_digest = False
@@ -273,8 +270,6 @@ class Probe:
         try:
             if is_first:
                 self._ask_first()
-            elif syn_ack:
-                self._merge_datagram(syn_ack, line.address)
             return self._fetch_rest()
         except ConnectionRefusedError:
             return _STOPPED

@@ -7,6 +7,7 @@ message that was sent from another socket. To know that the node has dealt with 
 
 import time
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import NamedTuple
 
 from scapy_chitchat.net.udp import Address, Line
@@ -54,6 +55,8 @@ class NodeView:
         """The members that the node has had. It stops listing a dead member long before it forgets it."""
         self.answers_from: Address | None = None
         """Where the node's answers come from. That needn't be ``address`` if it listens on all addresses."""
+        self.is_path_disordered = False
+        """True once an answer has come twice, or late. From then on, each update has a port of its own."""
         self._address = address
         self._version: int = VERSIONS[0]
         """The protocol version that the node last answered."""
@@ -121,19 +124,18 @@ class NodeView:
             return Marker(syn(self._version, self._probe.cluster_id, digest), MessageType.SynAck)
         return Marker(empty_syn_ack(self._version, digest), MessageType.Ack)
 
-    def update(self, may_be_reset: Iterable[ChitchatId] = (), marker_answer: bytes = b"") -> set[ChitchatId]:
+    def update(self, may_be_reset: Iterable[ChitchatId] = (), *, has_just_answered: bool = False) -> set[ChitchatId]:
         """Fetch what's new, and return the members with new keys that the node can't send because they're too large.
 
-        ``marker_answer``: the answer to the latest marker. If it's a SynAck, that saves a request.
         Raises NodeGoneError, or ProbeError if the node still answers but we can't find out what it holds.
         """
         if not self.is_following:
-            if not marker_answer:
+            if not has_just_answered:
                 self.require_answer()
             return set()
         before = self.members
         self.ever_known.update(before)
-        self._fetch(marker_answer if type_of(marker_answer) is MessageType.SynAck else b"")
+        self._fetch()
         self._require_same_process(before)
         # After some resets, a node only sends the versions that are new to us, which hides the keys that it has lost.
         if reset := [member for member in may_be_reset if self.has_collected_garbage(member, before)]:
@@ -175,25 +177,47 @@ class NodeView:
         """Close the socket."""
         self._line.close()
 
-    def _fetch(self, syn_ack: bytes = b"") -> None:
-        if self._probe and self._refresh(self._probe, syn_ack):
+    def _fetch(self) -> None:
+        if self._probe and self._refresh(self._probe):
             self.require_answer()
             if trouble := self._refresh(self._probe):  # so it wasn't just busy
                 raise ProbeError(trouble)
 
-    def _refresh(self, probe: Probe, syn_ack: bytes = b"") -> str:
+    def _refresh(self, probe: Probe) -> str:
         """Return why the result is incomplete, or an empty string."""
         self._forget_members_if_old()
+        self.is_path_disordered |= self._has_stray_answer()
+        if self.is_path_disordered:
+            self._replace_line()
         timeouts = probe.timeouts
-        trouble = probe.refresh(self._line, syn_ack)
+        trouble = probe.refresh(self._line)
         if not trouble:
             self._version, self._updated_at = probe.version, time.monotonic()
         if probe.timeouts > timeouts:
             self._replace_line()
         return trouble
 
+    def _has_stray_answer(self) -> bool:
+        """Return True if an answer has arrived although every request has had its own."""
+        with suppress(OSError):  # the next request will find out that the port is closed
+            while received := self._line.receive():
+                if is_answer(received[0]):
+                    return True
+        return False
+
     def _require_same_process(self, before: Mapping[ChitchatId, NodeDigest]) -> None:
-        """Raise NodeGoneError if the node has restarted since it sent the digest ``before``.
+        """Raise NodeGoneError if the node has restarted since it sent the digest ``before``."""
+        if not self._identities_since(before):
+            # A repeat of an earlier answer looks just like a restart, but can't arrive at a new port.
+            self._replace_line()
+            self._fetch()
+            self.is_path_disordered |= bool(self._identities_since(before))
+        self._possible_identities = self._identities_since(before)
+        if not self._possible_identities:
+            raise NodeGoneError("restarted")
+
+    def _identities_since(self, before: Mapping[ChitchatId, NodeDigest]) -> set[ChitchatId]:
+        """Return the members that can still be the node itself, given an earlier digest.
 
         Each Syn increments the node's own heartbeat, unless a reset has set it back. So if no member's heartbeat has
         increased in every one of our updates, the answers didn't all come from the same process.
@@ -205,9 +229,7 @@ class NodeView:
             has_higher_heartbeat = self.members[member].heartbeat > before[member].heartbeat
             return has_higher_heartbeat or self.has_collected_garbage(member, before)
 
-        self._possible_identities = set(filter(has_advanced, self._possible_identities))
-        if not self._possible_identities:
-            raise NodeGoneError("restarted")
+        return set(filter(has_advanced, self._possible_identities))
 
     def _open_line(self) -> Line:
         line = Line(self._address)
@@ -215,9 +237,14 @@ class NodeView:
         return line
 
     def _replace_line(self) -> None:
-        """Move to another port after a timeout, so that a late answer can't pass for that of a later request."""
+        """Move to another port, so that a late answer can't pass for that of a later request."""
         old_line, self._line = self._line, self._open_line()
         old_line.close()
+
+
+def is_answer(data: bytes) -> bool:
+    """Return True for a message that a node only sends in response to another. A Syn may just be its own gossip."""
+    return type_of(data) not in (None, MessageType.Syn)
 
 
 def _if_message(data: bytes, sender: Address) -> tuple[bytes, Address] | None:

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds out when a node has dealt with a message, and which answer belongs to it.
 
-Most messages get no answer, and gossip has no transaction IDs. But datagrams stay in order within one pair of sockets,
-even through a proxy. So we follow each message with a *marker*, a harmless request from the same socket. Once that has
-been answered, the node has dealt with the message, and any answer to it has arrived.
+Most messages get no answer, and gossip has no transaction IDs. But datagrams normally stay in order within one pair of
+sockets, even through a proxy. So we follow each message with a *marker*, a harmless request from the same socket. Once
+that has been answered, the node has dealt with the message, and any answer to it has arrived. If an answer comes later
+than that, or twice, the path has proved us wrong, and each message gets a port of its own.
 
 A marker is never repeated, because a second answer would pass for that of the next marker.
 """
@@ -13,7 +14,7 @@ from collections.abc import Callable
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.net.udp import Address
-from scapy_chitchat.node.probing.view import Marker
+from scapy_chitchat.node.probing.view import Marker, is_answer
 from scapy_chitchat.node.requests import POLL_INTERVAL
 from scapy_chitchat.replay.channels.to_node import ToNode
 from scapy_chitchat.replay.messages import Outgoing
@@ -30,8 +31,9 @@ class MarkedChannel(ToNode):
         super().__init__(address, tally, self._note_answer, _on_first_answer=on_first_answer)
         self.answer: CapturedMessage | None = None
         """The answer to the latest message, if it has arrived."""
-        self.marker_answer = b""
-        """The same for its marker."""
+        self.is_marker_answered = False
+        self.is_path_disordered = False
+        """True once an answer has come twice, or after that of its marker."""
         self._marker_answer_type = MessageType.Ack
 
     def expect_answers_from(self, address: Address | None) -> None:
@@ -42,7 +44,9 @@ class MarkedChannel(ToNode):
         """Send a message, and then its marker."""
         if wait_until_ready(self._descriptors, 0):  # what has arrived since the last outcome isn't for this message
             self._read_answers()
-        self.answer, self.marker_answer = None, b""
+        if self.is_path_disordered:
+            self.change_port()
+        self.answer, self.is_marker_answered = None, False
         self._marker_answer_type = marker.answer_type
         self.send(message)
         self._transmit(marker.data)
@@ -54,7 +58,7 @@ class MarkedChannel(ToNode):
         """
         until = time.perf_counter() + seconds
         refusals = self.tally.nobody
-        while not self.marker_answer:
+        while not self.is_marker_answered:
             left = until - time.perf_counter()
             if left <= 0 or self.tally.nobody > refusals:
                 return False
@@ -72,8 +76,11 @@ class MarkedChannel(ToNode):
             opened.close()
 
     def _count_answer(self, data: bytes, sender: Address) -> None:
-        if type_of(data) is self._marker_answer_type:
-            self.marker_answer = data
+        is_for_marker = type_of(data) is self._marker_answer_type
+        is_unexpected = self.is_marker_answered or (self.answer is not None and not is_for_marker)
+        self.is_path_disordered |= is_unexpected and is_answer(data)
+        if is_for_marker:
+            self.is_marker_answered = True
         else:
             super()._count_answer(data, sender)
 

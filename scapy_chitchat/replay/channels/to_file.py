@@ -9,9 +9,15 @@ from scapy_chitchat.net.targets import socket_address
 from scapy_chitchat.net.udp import (
     Address,
 )
-from scapy_chitchat.replay.messages import Outgoing
+from scapy_chitchat.replay.messages import Outgoing, comment_for
 from scapy_chitchat.replay.rewrite import Rewriting, endpoints
-from scapy_chitchat.replay.rewrite.kept_headers import BROADCAST, ether_type_of, kept_macs_and_tags, packets_like
+from scapy_chitchat.replay.rewrite.kept_headers import (
+    BROADCAST,
+    ether_type_of,
+    kept_macs_and_tags,
+    packets_like,
+    with_ip_header,
+)
 from scapy_chitchat.util.outputs.files import OpenFile
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
@@ -42,7 +48,7 @@ class ToFile:
         self._write(message, ends, self._start + round(message.due * 10**9))
 
     def _write(self, message: Outgoing, ends: Endpoints, nanoseconds: int) -> None:
-        self._writer.datagram(ends, message.data, nanoseconds)
+        self._writer.datagram(ends, message.data, nanoseconds, comment_for(message))
 
     def wait(self, seconds: float) -> None:
         """Return at once: a file needs no pauses. For 0 seconds, flush it: a program may be reading it."""
@@ -73,8 +79,9 @@ class ToFileWithHeaders(ToFile):
         macs = kept_macs_and_tags(message.datagram, message.link) or BROADCAST + _MADE_UP_MAC
         header = macs + ether_type_of(ends).to_bytes(2, "big")
         self._ident += 1
-        for packet in packets_like(message.datagram, ends, message.data, self._ident, _ETHERNET_MTU, header):
-            self._writer.write(header + packet, nanoseconds)
+        captured = with_ip_header(message.datagram)  # it still has its whole frames, for their comment
+        for packet in packets_like(captured, ends, message.data, self._ident, _ETHERNET_MTU, header):
+            self._writer.write(header + packet, nanoseconds, comment_for(message))
         if header[:6] == BROADCAST:
             self.broadcasts += 1
         self._count_if_undeliverable(message.datagram, ends, is_unicast=not header[0] & _MULTICAST_BIT)

@@ -55,10 +55,10 @@ class Comparison:
         owners = (id_of(section.node) for section in self._contents.sections)
         self._keys_before = {member: dict(view.keys_of(member)) for member in owners}
 
-    def changes(self, answer: CapturedMessage | None, marker_answer: bytes) -> Changes:
+    def changes(self, answer: CapturedMessage | None, *, is_marker_answered: bool) -> Changes:
         """Update the view, and return the message's changes. Raises NodeGoneError or ProbeError."""
         view, contents = self._view, self._contents
-        stuck = view.update(self._keys_before, marker_answer)
+        stuck = view.update(self._keys_before, has_just_answered=is_marker_answered)
         new_members = view.members.keys() - self._members_before.keys()
         changes = Changes(members=[member for member in contents.members if member in new_members])
         if not view.ever_known.isdisjoint(changes.members):

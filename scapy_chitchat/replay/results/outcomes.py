@@ -9,6 +9,7 @@
 A message is never sent twice, because that would change what is being tested. So if the path to the node can lose
 datagrams, an outcome that depends on the node not answering is marked as ``incomplete``. We take a path to be lossy if
 the node is on another machine, or has ever left a marker unanswered although the answer would have fit in a datagram.
+The same goes for a path that has repeated or reordered an answer, since a message may then arrive after we have looked.
 """
 
 from collections.abc import Callable
@@ -16,24 +17,24 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
-from scapy_chitchat.capture.files.pcapng_options import comment_of
 from scapy_chitchat.capture.origins.frame_names import FrameNames, file_of
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.node.cluster_guard import TIMEOUT, ClusterGuard
 from scapy_chitchat.node.probing.probe import ProbeError
-from scapy_chitchat.node.probing.view import NodeGoneError, NodeSilentError, NodeView
+from scapy_chitchat.node.probing.view import Marker, NodeGoneError, NodeSilentError, NodeView
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import KeyValueOp, Message, NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
-from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
+from scapy_chitchat.replay.messages import Outgoing, ReplayPlan, comment_for
 from scapy_chitchat.replay.results.changes import Changes, Comparison
 from scapy_chitchat.replay.results.stops import Cause
-from scapy_chitchat.wire.encoding.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.encoding.headers import ANSWERED_BY, type_of, version_of
 
 _NOT_PROBED = "the node can no longer be probed"
+_UNANSWERED = "the node hasn't answered a valid request"
 _MAY_BE_LOST = "the network may have lost the message or its answer"
 
 
@@ -53,7 +54,7 @@ class MessageOutcome:
     outcome: Literal["stored", "answered", "ignored", "stopped"]
     """It is "stored" if the message has changed the node's members, keys or versions, "answered" if the node only
     answered it, and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the
-    replay unless it can restart the node."""
+    replay unless it can restart the node. If the node has had other cases, one of those may be to blame."""
     cause: str
     """Why a node that the replay can restart has stopped, such as its panic. Otherwise it is empty."""
     findings: list[Finding]
@@ -98,7 +99,8 @@ class OutcomeChannel:
         self._report = report
         self._node = f"the node at {join_address(*guard.address[:2])}"
         self._view = NodeView(guard.address)
-        self._has_waited = self._is_rewritten = False
+        self._has_waited = False
+        self._comment = ""
         self._is_lossy = not is_here(guard.address)
         files = plan.captures.files
         self._frame_names = FrameNames(files) if len(files) > 1 else None
@@ -107,6 +109,12 @@ class OutcomeChannel:
         """Return True if a captured datagram is from or to one of our sockets."""
         ends = {(datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)}
         return self._channel.is_echo(datagram) or not ends.isdisjoint(self._view.own_addresses)
+
+    def warnings(self) -> list[str]:
+        """Return the reasons not to trust outcomes that have already been reported."""
+        if not self._view.is_path_disordered:
+            return []
+        return ["the network has repeated or reordered datagrams, so the lines up to the first of those may be wrong"]
 
     def begin(self) -> None:
         """Check that the node can be probed. If not, close the sockets and raise ReplayStoppedError."""
@@ -132,13 +140,14 @@ class OutcomeChannel:
         """Send a message, and report its outcome. Raises ReplayStoppedError if we can't continue."""
         sent = self._as_sent(message)
         self._prepare_view(sent)
-        self._is_rewritten = message.data != message.datagram.data
+        self._comment = comment_for(message)
         comparison = Comparison(self._view, sent)
-        self._channel.send_marked(message, self._view.marker(message.data))
+        marker = self._view.marker(message.data)
+        self._channel.send_marked(message, marker)
         oversized_answers = self._view.oversized_answers
         try:
             is_marker_answered = self._await_marker()
-            changes = comparison.changes(self._channel.answer, self._channel.marker_answer)
+            changes = comparison.changes(self._channel.answer, is_marker_answered=is_marker_answered)
             self._await_reaction()
             self._require_no_crash()  # one of its tasks may have panicked, while another still answers
         except NodeGoneError as error:
@@ -151,6 +160,11 @@ class OutcomeChannel:
         is_answer_too_large = changes and self._view.oversized_answers > oversized_answers
         if not is_marker_answered and not is_answer_too_large:
             self._is_lossy = True
+        if self._channel.is_path_disordered or self._view.is_path_disordered:
+            self._channel.is_path_disordered = self._view.is_path_disordered = self._is_lossy = True
+        if self._is_answer_missing(sent, marker):  # the marker may have overtaken the message
+            changes.incomplete = changes.incomplete or _UNANSWERED
+            self._channel.change_port()
         if self._is_lossy and self._may_hide_loss(sent, changes):
             changes.incomplete = _MAY_BE_LOST
         self._conclude(sent, changes)
@@ -220,6 +234,12 @@ class OutcomeChannel:
             return f"can't probe {self._node} {when}: {error}"
         return f"{self._node} {error} {when}: check its log"
 
+    def _is_answer_missing(self, sent: CapturedMessage, marker: Marker) -> bool:
+        """Return True if a valid request has no answer, although the node has answered its protocol version."""
+        if self._channel.answer or type_of(sent.data) not in ANSWERED_BY:
+            return False
+        return version_of(sent.data) <= version_of(marker.data) and not sent.findings
+
     def _may_hide_loss(self, sent: CapturedMessage, changes: Changes) -> bool:
         """Return True if the outcome would be the same had the message, or the answer to it, been lost."""
         if self._channel.answer:
@@ -239,9 +259,6 @@ class OutcomeChannel:
         else:
             outcome = "ignored"
         kind = type_of(sent.data)
-        comment = comment_of(sent.datagram.frames)
-        if comment and self._is_rewritten:  # the comment may no longer be true
-            comment += " (rewritten)"
         self._report(
             MessageOutcome(
                 frame=sent.frame,
@@ -249,7 +266,7 @@ class OutcomeChannel:
                 type=None if kind is None else kind.name,
                 outcome=outcome,
                 cause=cause.text if cause else "",
-                comment=comment,
+                comment=self._comment,
                 findings=sent.findings,
                 members=changes.members,
                 keys=changes.keys,

@@ -10,8 +10,7 @@ import time
 from collections.abc import Callable, Iterable
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
-from scapy_chitchat.capture.files.pcapng_options import comment_of
-from scapy_chitchat.capture.generated_cases import continues_case, is_mutation
+from scapy_chitchat.capture.generated_cases import is_mutation
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.node.probing.probe import ProbeError
 from scapy_chitchat.node.probing.view import NodeGoneError
@@ -20,6 +19,7 @@ from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.pace import BitRate
+from scapy_chitchat.replay.results.case_tracker import CaseTracker
 from scapy_chitchat.replay.results.changes import Changes
 from scapy_chitchat.replay.results.key_evidence import KeyEvidence
 from scapy_chitchat.replay.results.live_test import LiveTest, StoredCase
@@ -28,6 +28,8 @@ from scapy_chitchat.replay.results.spawned_node import SpawnedNode
 from scapy_chitchat.replay.results.stops import Cause, Stops
 from scapy_chitchat.replay.safety.gate import addresses_elsewhere
 from scapy_chitchat.util.text import one_line
+
+_MAY_BE_EARLIER = "an earlier message may have caused it; add --fresh to give each case its own node"
 
 
 class RestartingChannel(OutcomeChannel):
@@ -53,6 +55,9 @@ class RestartingChannel(OutcomeChannel):
         self.last_mutation: Datagram | None = None
         self._is_sending_mutation = False
         self._fresh = fresh
+        self._cases = CaseTracker()
+        self._has_other_cases = False
+        """True if the running node has had a message from outside the current case."""
         self._previous: Datagram | None = None
         self._previous_at = 0.0
         """When that message was sent, by the monotonic clock."""
@@ -78,13 +83,16 @@ class RestartingChannel(OutcomeChannel):
                     "--fill-gaps relies on the earlier messages, so it cannot be used with mutations"
                 )
             self.last_mutation = message.datagram
-        needs_fresh_node = self._needs_fresh_node(message.datagram)
+            self._cases.end_case()
+        begins_case = self._is_sending_mutation or not self._cases.continues_case(message.datagram)
+        needs_fresh_node = self._is_sending_mutation or (begins_case and self._fresh)
         if needs_fresh_node and not self.spawned.is_fresh:
             self._check_after_case()
         elif self._has_crashed():
             self._recover()
         if needs_fresh_node and not self.spawned.is_fresh:
             self._restart()
+        self._has_other_cases |= begins_case and not self.spawned.is_fresh
         if needs_fresh_node:
             self.case = StoredCase()
         try:
@@ -102,13 +110,12 @@ class RestartingChannel(OutcomeChannel):
         self.spawned.await_idle()
 
     def _conclude(self, sent: CapturedMessage, changes: Changes, cause: Cause | None = None) -> None:
-        comment = comment_of(sent.datagram.frames)
         if cause:
-            self.stops.add(sent.frame, cause)
+            self.stops.add(sent.frame, cause, may_be_earlier=self._has_other_cases)
         if self._is_sending_mutation:
-            self.keys.add(sent.message, comment, changes, cause)
+            self.keys.add(sent.message, self._comment, changes, cause)
         if self.case:
-            self.case.add(sent, comment, changes)
+            self.case.add(sent, self._comment, changes)
         super()._conclude(sent, changes, cause)
 
     def finish(self, patience: float) -> None:
@@ -141,21 +148,21 @@ class RestartingChannel(OutcomeChannel):
         if not self._plan.allow_remote and addresses_elsewhere(members):
             self._guard.is_still_confirmed()
 
-    def _needs_fresh_node(self, datagram: Datagram) -> bool:
-        if self._is_sending_mutation:
-            return True
-        if not self._fresh:
-            return False
-        previous_comment = comment_of(self._previous.frames) if self._previous else ""
-        return not continues_case(comment_of(datagram.frames), previous_comment)
+    def split_cases(self) -> list[str]:
+        """Return the warnings about cases that ``fresh`` may have torn apart."""
+        return self._cases.warnings() if self._fresh else []
 
     def _has_crashed(self) -> bool:
         return self.spawned.has_crashed()
 
     def _report_stop(self, sent: CapturedMessage, error: NodeGoneError | ProbeError, *, incomplete: str) -> None:
         has_crashed = self._has_crashed()  # that is proof enough, whatever the network may have lost
-        cause = self.spawned.cause(comment_of(sent.datagram.frames)) or Cause(str(error))
-        self._conclude(sent, Changes(incomplete="" if has_crashed else incomplete), cause)
+        cause = self.spawned.cause(self._comment) or Cause(str(error))
+        if has_crashed:
+            incomplete = ""
+        if self._has_other_cases:  # a task can panic long after the message that woke it up
+            incomplete = incomplete or _MAY_BE_EARLIER
+        self._conclude(sent, Changes(incomplete=incomplete), cause)
         self._restart()
 
     def _recover(self) -> None:
@@ -169,6 +176,7 @@ class RestartingChannel(OutcomeChannel):
     def _restart(self) -> None:
         self.has_lost_messages = self._previous is not None
         self.case = None
+        self._has_other_cases = False
         self.restart_process()
         self._channel.change_port()
         self._view.start_over()

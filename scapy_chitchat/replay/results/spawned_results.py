@@ -12,7 +12,6 @@ from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import MessageStream
 from scapy_chitchat.replay.results.restarts import RestartingChannel
 from scapy_chitchat.replay.results.spawned_node import Supervision
-from scapy_chitchat.util.text import one_line
 
 
 class SpawnedResults:
@@ -52,7 +51,7 @@ class SpawnedResults:
 
     def gaps(self) -> list[str]:
         """Return the warnings about what the user's own choices have left untested."""
-        gaps = list(self.live_test.gaps(is_sweep=self._is_sweep))
+        gaps = [*self._channel.split_cases(), *self.live_test.gaps(is_sweep=self._is_sweep)]
         if not (self._is_sweep and self._is_input_cut):
             return gaps
         return [
@@ -61,14 +60,9 @@ class SpawnedResults:
             *gaps,
         ]
 
-    def warnings(self) -> list[str]:
-        """Return the other warnings about the messages."""
-        warnings = self._channel.stops.accepted()
-        if panic := self._channel.spawned.early_panic():
-            warnings.append(
-                f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
-            )
-        return warnings
+    def accepted_stops(self) -> list[str]:
+        """Return a line for each known cause for which a message has stopped the node."""
+        return self._channel.stops.accepted()
 
     @property
     def _is_sweep(self) -> bool:

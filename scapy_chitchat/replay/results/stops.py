@@ -41,13 +41,16 @@ class Stops:
         self._first: dict[tuple[str, bool], tuple[int, Cause]] = {}
         """For each bug, the frame of the first message that has triggered it."""
         self._counts: Counter[tuple[str, bool]] = Counter()
+        self._may_be_earlier: set[tuple[str, bool]] = set()
         self._between_messages: list[tuple[str, Cause]] = []
 
     def __bool__(self) -> bool:
         return bool(self._first or self._between_messages)
 
-    def add(self, frame: int, cause: Cause) -> None:
-        """Record that a message has stopped the node."""
+    def add(self, frame: int, cause: Cause, *, may_be_earlier: bool) -> None:
+        """Record that the node has stopped on a message. ``may_be_earlier``: whether another could be to blame."""
+        if may_be_earlier:
+            self._may_be_earlier.add(cause.bug)
         self._first.setdefault(cause.bug, (frame, cause))
         self._counts[cause.bug] += 1
 
@@ -71,5 +74,6 @@ class Stops:
         events = list(self._between_messages)
         for bug, (frame, cause) in self._first.items():
             others = self._counts[bug] - 1
-            events.append((f"frame {frame} and {others:,} more" if others else f"frame {frame}", cause))
+            frames = f"frame {frame} and {others:,} more" if others else f"frame {frame}"
+            events.append((f"at or before {frames}" if bug in self._may_be_earlier else frames, cause))
         return sorted(events, key=lambda event: not event[1].is_of_crate)

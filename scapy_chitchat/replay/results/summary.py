@@ -26,7 +26,7 @@ from scapy_chitchat.replay.safety.gate import (
 from scapy_chitchat.replay.safety.held_back import GUARD_REASONS, NOT_ITS_CLUSTER
 from scapy_chitchat.replay.selection import ECHO, INVALID, TRUNCATED, Selector
 from scapy_chitchat.replay.tally import REFUSED, Tally
-from scapy_chitchat.util.text import counted, printable
+from scapy_chitchat.util.text import counted, one_line, printable
 from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 _MAX_EXAMPLE_LENGTH = 100
@@ -185,6 +185,11 @@ def undeliverable_warnings(old_macs: int, on_loopback: int) -> Iterator[str]:
             f"saved {counted(on_loopback, 'message')} with a loopback address, and Linux drops such frames: "
             "to send them with tcpreplay, use --map-addr to give the nodes addresses in your test network"
         )
+
+
+def early_panic_warning(panic: str) -> str:
+    """Return the warning about a panic that a node has logged while it was starting."""
+    return f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
 
 
 def pause_warning(seconds: float, advice: str) -> str:

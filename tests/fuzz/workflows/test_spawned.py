@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``replay --each --spawn``, and ``replay_captures`` with a ``NodeUnderTest``, against real nodes."""
 
+import multiprocessing
 import signal
 import subprocess
+import time
 
 import pytest
 from scapy.utils import wrpcap, wrpcapng
@@ -114,7 +116,7 @@ def panicking(node_command, tmp_path):
 def test_panic_counts_although_the_node_still_answers(panicking, monkeypatch):
     node, panic = panicking
     changes = Comparison.changes
-    monkeypatch.setattr(Comparison, "changes", lambda *arguments: panic() or changes(*arguments))
+    monkeypatch.setattr(Comparison, "changes", lambda *arguments, **options: panic() or changes(*arguments, **options))
     (outcome,) = replay_captures([sets()], node, cluster_id="demo", each=True).outcomes
     assert outcome.outcome == "stopped"
     assert "src/b.rs:3" in outcome.cause
@@ -258,19 +260,23 @@ def test_peer_that_a_node_gains_after_its_start_ends_the_replay(node_command, sa
     assert (len(rows), code, errors) == (1, 1, ["the first node now has a remote peer"])
 
 
+@pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
 def test_node_under_test_does_not_wait_for_a_forked_child(node_command):
+    """The child inherits the pipe to the watchdog."""
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(20,))
     with NodeUnderTest(node_command, cluster_id="demo") as node:
         replay_captures([sets()], node, cluster_id="demo", each=True, fresh=True)
-        child = subprocess.Popen(["sleep", "20"], pass_fds=[node._target.launcher.watchdog._process.stdin.fileno()])
-    with child:
-        assert child.poll() is None
-        child.kill()
+        child.start()
+    assert child.is_alive()
+    child.kill()
+    child.join()
 
 
 @pytest.mark.parametrize(
     "options",
     [
-        ["--spawn", "node {listen}"],
+        ["--spawn", "node {listen}", "--fresh"],
+        ["--spawn", "node {listen}", "-i", "lo"],
         ["--each", "--spawn", "node"],
         ["--each", "--spawn", "", "--to", "127.0.0.1:7290"],
         ["--each", "--fresh", "--to", "127.0.0.1:7290"],

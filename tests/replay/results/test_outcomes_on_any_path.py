@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``replay --each`` through a relay that delays and loses datagrams, and judges it by the node's own state."""
 
+import json
 import random
 from bisect import bisect
 
@@ -112,6 +113,21 @@ def test_no_line_is_wrong_and_complete_once_a_marker_has_been_lost(monkeypatch, 
 
         replay_through(relay, monkeypatch, capture_of(tmp_path, messages), judge)
     assert set(doubted_losses) == {True}
+
+
+@pytest.mark.parametrize("path", [{"repeats": 0.5}, {"max_delay": 0.004, "keeps_order": False}], ids=str)
+@pytest.mark.parametrize("seed", [1, 2])
+def test_disorder_never_passes_for_a_restart_or_for_an_ignored_request(tmp_path, path, seed):
+    members = [DAVE._replace(generation_id=generation) for generation in range(40)]
+    messages = [SynAck(digest=introduction(member).digest) for member in members]
+    with fresh_node() as nodes, Relay(NODE_SOCKET, seed=seed, **path) as relay:
+        options = "--each", "--json", "--cluster-id", "demo"
+        result = run("replay", "--to", relay.address, *options, capture_of(tmp_path, messages))
+        assert len(state_of(nodes)) == 1 + len(members)
+    rows = list(map(json.loads, result.stdout.splitlines()))
+    assert [row for row in rows if row["outcome"] != "stored" and "incomplete" not in row] == []
+    assert (len(rows), result.returncode) == (len(members), 0)
+    assert "repeats" not in path or "the network has repeated or reordered datagrams" in result.stderr
 
 
 def test_only_silence_is_doubted_if_the_node_is_on_another_machine(monkeypatch, tmp_path):
