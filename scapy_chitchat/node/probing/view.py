@@ -10,13 +10,15 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
+from msgspec import structs
+
 from scapy_chitchat.net.udp import Address, Line
 from scapy_chitchat.node.cluster_guard import TIMEOUT, TRIES, other_than
 from scapy_chitchat.node.probing.answers import CollectedAnswers
 from scapy_chitchat.node.probing.probe import Probe, ProbeError
 from scapy_chitchat.node.requests import USUAL_VERSIONS, VERSIONS, ask, empty_syn_ack, syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest
-from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.encoding.headers import type_of, version_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
 
@@ -105,9 +107,17 @@ class NodeView:
         """True if the last update has only just ended."""
         return time.monotonic() - self._updated_at < _CURRENT_SECONDS
 
-    def marker(self, message: bytes) -> Marker:
-        """Return a request to send after ``message``. The answers to the two always have different types."""
-        marker = self._marker(message, self._digest())
+    def marker(self, message: bytes, carried: Mapping[ChitchatId, int] = frozendict()) -> Marker:
+        """Return a request to send after ``message``. The answers to the two always have different types.
+
+        ``carried``: the version to which the message takes each member. The marker doesn't ask for those keys, since
+        the node would have to search for them again for the update that follows.
+        """
+        digest = []
+        for entry in self._digest():
+            version = carried.get(id_of(entry), 0) if carried else 0
+            digest.append(structs.replace(entry, max_version=version) if version > entry.max_version else entry)
+        marker = self._marker(message, digest)
         return marker if len(marker.data) <= MAX_DATAGRAM else self._marker(message, ())
 
     def _digest(self) -> tuple[NodeDigest, ...]:

@@ -55,6 +55,11 @@ class Comparison:
         owners = (id_of(section.node) for section in self._contents.sections)
         self._keys_before = {member: dict(view.keys_of(member)) for member in owners}
 
+    @property
+    def carried_versions(self) -> dict[ChitchatId, int]:
+        """The version that the message reaches for each member in its delta."""
+        return {id_of(section.node): section.reached for section in self._contents.sections}
+
     def changes(self, answer: CapturedMessage | None, *, is_marker_answered: bool) -> Changes:
         """Update the view, and return the message's changes. Raises NodeGoneError or ProbeError."""
         view, contents = self._view, self._contents

@@ -142,7 +142,7 @@ class OutcomeChannel:
         self._prepare_view(sent)
         self._comment = comment_for(message)
         comparison = Comparison(self._view, sent)
-        marker = self._view.marker(message.data)
+        marker = self._view.marker(message.data, comparison.carried_versions)
         self._channel.send_marked(message, marker)
         oversized_answers = self._view.oversized_answers
         try:
