@@ -17,7 +17,7 @@ Read observer.py first. The modules answer three questions:
 - What does a node know? An ``Observer`` has replicas (replica_model.py), which apply deltas the way its chitchat
   version does (delta_rules.py). It also has rounds (rounds.py) and a failure detector (failure_detector.py and
   phi_window.py).
-- What has a node written? key_history.py keeps the versions of its keys, with the help of version_ranges.py.
+- What has a node written? key_history.py keeps the versions of its keys.
 - Is a node running? life.py follows its heartbeat, with the help of restarts.py and stated_versions.py. owners.py
   decides which generation owns a node_id or address. idle_periods.py tells a silent cluster from a gap in the capture,
   and liveness_rules.py defines "dead".

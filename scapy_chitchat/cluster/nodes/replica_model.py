@@ -33,10 +33,10 @@ from scapy_chitchat.cluster.nodes.delta_rules import (
     outcome,
 )
 from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Cut, Gaps
-from scapy_chitchat.cluster.nodes.version_ranges import add_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
+from scapy_chitchat.records.version_ranges import add_range
 
 # The positions in ``Numbers``, which is a plain tuple because we create so many.
 _HEARTBEAT = 0

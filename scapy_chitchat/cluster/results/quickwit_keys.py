@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 from scapy_chitchat.cluster.inference.tracker import Tracker
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.liveness_rules import absence_threshold, pause_threshold
-from scapy_chitchat.cluster.nodes.version_ranges import add_range, subtract_range
+from scapy_chitchat.records.version_ranges import add_range, subtract_range
 from scapy_chitchat.util.units import SECOND
 
 YEAR = 365 * 86400 * SECOND

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests the sets of versions in version_ranges.py. A range excludes its start, so ``(3, 5)`` means versions 4 and 5."""
 
-from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, add_range, subtract_range
+from scapy_chitchat.records.version_ranges import MAX_RANGES, add_range, subtract_range
 
 
 def test_add_range_merges_the_lowest_ranges_to_stay_within_max_ranges():
