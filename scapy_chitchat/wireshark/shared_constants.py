@@ -70,6 +70,7 @@ TEXTS = {
     "TREE_ITEMS_MEANING": "The maximum number of items to show in the packet details for one message. A key counts as "
     "10 items, and filters can match three times this limit. Keep gui.max_tree_items at four times this number",
     "LATE_AFTER_MEANING": "How many milliseconds to wait before a response counts as late, or a request as unanswered",
+    "MEMBER_MEANING": "The ID of the node whose heartbeat and versions the chitchat.member fields show",
     "FRAGMENTS_TITLE": "Chitchat Gossip, first fragments",
     "NO_LINK": " [not linked: messages are missing, or more than one matches]",
     "MISSING_REQUEST_TEXT": "the capture is missing the request for frame ",

@@ -121,18 +121,18 @@ def test_digest_marks_the_older_generation_of_a_node(sharkd, tmp_path):
 
 @every_c_dissector
 @pytest.mark.parametrize(
-    ("capture", "frame_ranges", "snap_length"),
+    ("capture", "frame_ranges", "snap_length", "member"),
     [
         # Frames 2900 to 3200 of the story have late responses and resets.
-        pytest.param(STORY_PCAP, ["1-300", "2900-3100"], 65535, id="story"),
-        pytest.param(STORY_PCAP, ["1-3200"], 200, id="truncated story"),
-        pytest.param(PCAPS / "v0-bad-cluster.pcap", [], 65535, id="BadCluster"),
-        pytest.param(PCAPS / "v0-ipv6.pcap", ["1-200"], 65535, id="IPv6"),
+        pytest.param(STORY_PCAP, ["1-300", "2900-3100"], 65535, "searcher-0", id="story"),
+        pytest.param(STORY_PCAP, ["1-3200"], 200, "searcher-0", id="truncated story"),
+        pytest.param(PCAPS / "v0-bad-cluster.pcap", [], 65535, "", id="BadCluster"),
+        pytest.param(PCAPS / "v0-ipv6.pcap", ["1-200"], 65535, "", id="IPv6"),
     ],
 )
-def test_c_plugin_prints_the_same_details_as_lua(tshark, capture, frame_ranges, snap_length, tmp_path):
+def test_c_plugin_prints_the_same_details_as_lua(tshark, capture, frame_ranges, snap_length, member, tmp_path):
     excerpt = write_excerpt(tmp_path / "excerpt.pcapng", capture, *frame_ranges, snap_length=snap_length)
-    options = ("-2", "-P", "-O", "chitchat")
+    options = ("-2", "-P", "-O", "chitchat", "-o", f"chitchat.member:{member}")
     from_c = tshark.run(excerpt, *options).splitlines()
     from_lua = replace(tshark, in_c=False).run(excerpt, *options).splitlines()
     for c_line, lua_line in zip(from_c, from_lua, strict=True):  # pytest would take minutes to diff the whole lists

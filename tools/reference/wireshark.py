@@ -13,7 +13,7 @@ from tools.reference.markdown import code, paragraph, table
 
 _TYPE_NAMES = {"none": "subtree", "request": "framenum", "response": "framenum"}
 """The field types that the page calls something other than the generator does."""
-_PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
+_PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+|""),\s*"([^"]+)"')
 
 
 def page() -> Iterator[str]:

@@ -12,7 +12,7 @@ functions are static. Each file can use whatever comes before it, in this order:
 - compat.h, protocol.c and types.h have the declarations.
 - text.c, runtime.c, lists.c, stream.c, zstd.c and layers.c read one message.
 - speakers.c, aliases.c, names.c and restarts.c work out who sent it, and in which cluster.
-- checks.c, computed.c and summary.c check and describe it.
+- full_keys.c, member.c, checks.c, computed.c and summary.c check and describe it.
 - flows.c, pairing.c, verdicts.c and conversation.c relate it to other messages.
 - older.c, fragments.c, ports.c and dissector.c are what Wireshark calls. Read ``dissect()`` in dissector.c first.
 

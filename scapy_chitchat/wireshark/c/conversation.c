@@ -415,8 +415,10 @@ static void describe_message(message_t *message)
         show_ends(message, message->root, source, destination);
     }
     show_info(message, from, to);
-    if (message->root)
+    if (message->root) {
         show_computed(message, from, to);
+        show_member(message);
+    }
 }
 
 /* Adds everything that has to wait until the whole message has been read. */

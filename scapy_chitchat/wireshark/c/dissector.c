@@ -102,6 +102,7 @@ static void register_preferences(void)
     prefs_register_uint_preference(preferences, "stream_limit", "Decompressed size limit (KiB)",
                                    "The maximum amount to decompress from one digest or delta. The rest is skipped", 10,
                                    &stream_limit);
+    prefs_register_string_preference(preferences, "member", "Member", "@MEMBER_MEANING@", &member_id);
     prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10,
                                    &late_after_ms);
     prefs_register_bool_preference(preferences, "analyze_conversations", "Analyze conversations",

@@ -133,6 +133,7 @@ typedef struct {
     bool was_read_completely[LIST_COUNT];
     unsigned ends[LIST_COUNT]; /* the offset in the message where each list ends */
     unsigned counts[LIST_COUNT][KIND_COUNT];
+    const node_digest_t *member; /* the digest entry that the member preference selects (member.c), or NULL */
     struct checks *checks; /* the state of checks.c, or NULL before the first item */
 } message_t;
 
