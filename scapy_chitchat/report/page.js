@@ -197,7 +197,7 @@
       }], {
         height: 100 + rowHeight(there.length) * there.length, showlegend: false,
         /// Otherwise, a delay that rounds to 0.00 s could fill the whole width.
-        xaxis: { title: { text: "seconds after the owner announced it" }, autorangeoptions: { include: [0, 0.1] } },
+        xaxis: { title: { text: "seconds after it was first seen" }, autorangeoptions: { include: [0, 0.1] } },
         yaxis: {
           tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,

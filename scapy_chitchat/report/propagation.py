@@ -8,7 +8,6 @@ reached only one side of a partition, and the page must not say that it reached 
 from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -23,18 +22,7 @@ _MAX_OBSERVERS = 2000
 _MAX_VERSIONS = 64
 """How many recent versions of each generation we remember the key for, while waiting for them to propagate."""
 _MAX_RECENT = 5000
-"""How many recent versions we remember the result for. It has to cover the versions that the report follows."""
-
-
-class Spread(NamedTuple):
-    """How long a version took to spread, and the node_id of the last node to receive it."""
-
-    seconds: float
-    last: str
-    counted_at: int
-    """When the engine stopped waiting for the version, in nanoseconds since 1970."""
-    gave_up: bool
-    """True if it stopped because a node was declared dead, rather than because ``last`` received the version."""
+"""How many recent versions we remember the last node for. It has to cover the versions that the report follows."""
 
 
 @dataclass(slots=True)
@@ -57,11 +45,8 @@ class ChangeTimes:
         """By node_id and key."""
         self.last: Counter[str] = Counter()
         """By observer: how often it was the last one to get a version."""
-        self.recent: dict[tuple[str | None, int | None, int], Spread] = {}
-        """The latest versions that have spread, by node_id, generation_id and version."""
-        self.deaths: Counter[str] = Counter()
-        """By node_id: how often a peer has declared it dead."""
-        self._last_death_time: int | None = None
+        self.last_of: dict[tuple[str | None, int | None, int], str] = {}
+        """The last node that the engine waited for, by the node_id, generation_id and number of a recent version."""
         self._keys_by_version: dict[tuple[str | None, int | None], dict[int, str]] = {}
         """The keys of recent versions, by node_id and generation_id."""
 
@@ -72,11 +57,6 @@ class ChangeTimes:
             keys[event.version] = event.key
             if len(keys) > _MAX_VERSIONS:
                 del keys[next(iter(keys))]
-
-    def died(self, event: Event) -> None:
-        """Remember a "dead" event, which makes the engine stop waiting for that node."""
-        count_bounded(self.deaths, event.node_id or "", _MAX_OBSERVERS)
-        self._last_death_time = event.time
 
     def propagated(self, event: Event) -> None:
         """Count a "propagated" event: a version has spread."""
@@ -93,7 +73,6 @@ class ChangeTimes:
             times.longest = max(times.longest, seconds)
         if isinstance(event.last, str):
             count_bounded(self.last, event.last, _MAX_OBSERVERS)
-            spread = Spread(seconds, event.last, event.time, gave_up=event.time == self._last_death_time)
-            self.recent[event.node_id, event.generation_id, event.version] = spread
-            if len(self.recent) > _MAX_RECENT:
-                del self.recent[next(iter(self.recent))]
+            self.last_of[event.node_id, event.generation_id, event.version] = event.last
+            if len(self.last_of) > _MAX_RECENT:
+                del self.last_of[next(iter(self.last_of))]

@@ -6,12 +6,11 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 
 from scapy_chitchat import analyze_captures
-from scapy_chitchat.cluster import Glance, Judged
+from scapy_chitchat.cluster import Glance, Judged, Rung, Step
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report import charts
 from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.phi import PhiSamples
-from scapy_chitchat.report.propagation import Spread
 from scapy_chitchat.util.times import Clock
 from scapy_chitchat.util.units import SECOND
 from tests.support.captures import THREE_NODES_PCAP
@@ -21,7 +20,7 @@ ALICE, BOB, CAROL = (ChitchatId(name, 1, "") for name in ("alice", "bob", "carol
 PHI_THRESHOLD = 8.0
 CLOCK = Clock("start", 0)
 
-NAMES = SimpleNamespace(number=lambda generation: generation.node_id)
+NAMES = SimpleNamespace(number=lambda generation: generation.node_id, label=lambda generation: generation.node_id)
 """Stands in for ``Names``, so that charts refer to a node by its name instead of a number."""
 
 
@@ -61,17 +60,40 @@ def test_matrix_leaves_out_an_observer_that_has_not_been_heard_from_lately():
     assert charts._matrix(state, NAMES).observers == sorted(node.node_id for node in others)
 
 
-def test_live_observer_is_not_late_if_the_wait_for_a_version_ended_with_a_death():
-    spread = Spread(2.0, "alice", counted_at=9 * SECOND, gave_up=True)
-    times = {ALICE: 1 * SECOND, BOB: 3 * SECOND, CAROL: 5 * SECOND}
-    there, late = charts._timed_delays(times, spread, dead={"carol"}, first_sent=SECOND)
-    assert (set(there), set(late)) == ({ALICE, BOB}, {CAROL})
+def change(*rungs, version=1, value_sent_at=0):
+    """Return a change that its owner announced at time 0."""
+    return Step(
+        cluster_id="c",
+        subject=ChitchatId("owner", 1, ""),
+        key="k",
+        value="v",
+        version=version,
+        status="Set",
+        owner_time=0,
+        first_time=value_sent_at,
+        rungs=list(rungs),
+    )
+
+
+def test_only_observers_after_the_last_one_that_the_histogram_counted_are_late():
+    step = change(Rung(ALICE, 1 * SECOND), Rung(BOB, 3 * SECOND), Rung(CAROL, 5 * SECOND, skipped=True))
+    ladder = charts._ladder(step, "bob", NAMES, now=9 * SECOND)
+    assert (ladder.there, ladder.late) == ([("alice", 1), ("bob", 3)], [("carol", 5)])
+    assert ladder.title == "owner: k, version 1, 5.00 s to reach carol, skipped by 1 node"
 
 
 def test_observer_is_not_late_just_because_the_value_was_captured_late():
-    spread = Spread(2.0, "alice", counted_at=3 * SECOND, gave_up=False)
-    times = dict.fromkeys([ALICE, BOB], 4 * SECOND)
-    assert charts._timed_delays(times, spread, dead=(), first_sent=4 * SECOND) == ({ALICE: 2, BOB: 2}, {})
+    step = change(Rung(ALICE, 2 * SECOND), Rung(BOB, 2 * SECOND), value_sent_at=4 * SECOND)
+    ladder = charts._ladder(step, "alice", NAMES, now=9 * SECOND)
+    assert (ladder.there, ladder.late) == ([("alice", 2), ("bob", 2)], [])
+
+
+def test_unconfirmed_slow_and_skipped_changes_take_turns_in_the_menu():
+    unconfirmed = [change(Rung(ALICE, None, "no-round"), version=version) for version in (1, 2, 3)]
+    slow = [change(Rung(ALICE, version * SECOND), version=version) for version in (11, 12, 13)]
+    skipped = [change(Rung(ALICE, version, skipped=True), version=version) for version in (21, 22)]
+    ordered = charts._menu_order([*unconfirmed, *slow, *skipped], current={ALICE})
+    assert [step.version for step in ordered] == [1, 13, 22, 2, 12, 21, 3, 11]
 
 
 def statistics_with_traffic_at(seconds):

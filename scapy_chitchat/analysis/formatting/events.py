@@ -82,7 +82,7 @@ def _collected(event: Event) -> str:
 def _propagated(event: Event) -> str:
     # Don't say "all nodes". The engine stops waiting for a node that any peer considers dead, as in a partition.
     # Don't name the first receiver either, because others may have had the version before any digest listed it.
-    delay = f"within {event.seconds:.3f} s of appearing in its owner's digest"
+    delay = f"within {event.seconds:.3f} s of first being seen"
     return f"version {event.version} reached {printable(event.last)} {delay}"
 
 

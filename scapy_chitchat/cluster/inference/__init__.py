@@ -19,6 +19,7 @@ Read tracker.py first. It creates the other parts, and calls them for each messa
 
 - hearing.py, which works out who hears whom, for partitions.py.
 - successors.py, which follows the sides of a split (split.py) through restarts, also for partitions.py.
+- arrivals.py, which remembers who had a version when, for propagation.py.
 - key_values.py, which reports changes to keys.
 - anomalies.py, which finds stuck key-values, large digests and wrong addresses.
 - ignored_nodes.py, which finds nodes that keep sending while their peers ignore them.

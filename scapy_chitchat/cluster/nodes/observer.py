@@ -51,6 +51,7 @@ class Observer:
 
         self.heartbeat = 0
         self.last_digest = EMPTY_DIGEST
+        self.first_digest_at = 0
         self.last_digest_at = 0
         self.has_stated = False
         """Whether the observer has sent a digest."""
@@ -146,6 +147,8 @@ class Observer:
         if is_first and not self.started_in_capture:
             self.detector.expect_unknown_intervals(digest, now)
         self.last_digest, self.last_digest_at = digest, now
+        if is_first:
+            self.first_digest_at = now
         self.has_stated = True
         return wrong
 

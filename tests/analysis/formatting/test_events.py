@@ -80,7 +80,7 @@ def test_together_names_each_node_of_several_events_exactly_once(events):
 
 def test_propagated_sentence_only_claims_the_receivers_that_it_knows():
     propagated = event("propagated", "anna", version=3, seconds=0.5, first="bert", last="bert")
-    assert sentence(propagated) == "anna version 3 reached bert within 0.500 s of appearing in its owner's digest"
+    assert sentence(propagated) == "anna version 3 reached bert within 0.500 s of first being seen"
 
 
 def test_silence_is_given_as_a_lower_bound():

@@ -58,6 +58,6 @@ def test_version_that_every_observer_has_passed_on_has_propagated_at_once():
     events = []
     ids = [ChitchatId(name, 1, "") for name in ("owner", "healthy")]
     propagation = Propagation(Settings(), "c", ids, lambda *_, **fields: events.append(fields))
-    propagation.passed_on_early(OWNER, HEALTHY, version=1)
+    propagation.replica_advanced(OWNER, HEALTHY, version=1, time=1)
     propagation.watch_version(OWNER, version=1, time=2, observers=[observer(HEALTHY)])
     assert events == [{"version": 1, "seconds": 0, "first": "healthy", "last": "healthy"}]
