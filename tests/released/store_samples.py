@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz import Pause, read_finding
 from scapy_chitchat.fuzz.coverage.corpus import ANY_NODE, Corpus
-from tests.released import pickled_packets, unfinished
+from tests.released import pickled_packets, pickled_results, unfinished
 from tests.support.peers import running_nodes
 from tests.support.released import FINDINGS, RELEASED_FOLDER
 from tests.support.releases import NEWEST
@@ -63,6 +63,7 @@ def main():
     store_cluster_file(folder)
     store_fuzzer_files(folder)
     pickled_packets.write_samples(folder / "pickles")
+    pickled_results.write_samples(folder)
     with contextlib.chdir(RELEASED_FOLDER / "ring"):
         output_of("export", "ring-0.pcapng", "-o", folder / "tables")
     unfinished.write_sample(f"unfinished-{__version__}")

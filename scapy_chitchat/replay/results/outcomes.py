@@ -72,6 +72,10 @@ class MessageOutcome:
     """If the outcome or the lists may be wrong or incomplete, this says why. Otherwise it is empty."""
     captured_answer: CapturedMessage | None = field(repr=False, compare=False)
 
+    def __setstate__(self, state: dict[str, object]) -> None:
+        """Load a pickle. This is a migration of stored data: those from 4.0.0 don't have these three fields."""
+        vars(self).update({"comment": "", "cause": "", "versions": []} | state)
+
     @property
     def answer(self) -> Message | None:
         """The node's answer to the message as a record, or None."""
@@ -114,7 +118,7 @@ class OutcomeChannel:
         """Return the reasons not to trust outcomes that have already been reported."""
         if not self._view.is_path_disordered:
             return []
-        return ["the network has repeated or reordered datagrams, so the lines up to the first of those may be wrong"]
+        return ["the network has repeated or reordered datagrams, so lines from before we noticed that may be wrong"]
 
     def begin(self) -> None:
         """Check that the node can be probed. If not, close the sockets and raise ReplayStoppedError."""
