@@ -9,6 +9,7 @@ Network shares and mounted buckets may refuse or ignore chmod and chown, so neit
 
 import os
 import stat
+import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -33,7 +34,8 @@ class Privacy:
     """Whether to give root's files to the user who called sudo, who would have no use for them otherwise."""
     may_switch_user: bool = False
     """Whether we may also write as that user. A library must not, since that would affect a script's other threads."""
-    warn: Callable[[str], None] = lambda _: None
+    warn: Callable[[str], None] | None = None
+    """How a command talks to its user. A script only gets a Python warning, and only if an output stays public."""
 
     @property
     def owner(self) -> Account | None:
@@ -88,8 +90,9 @@ class Privacy:
                 raise  # so that it tries again as root
         shown = one_line(os.fspath(name))
         if _is_public(file):
-            self.warn(f"other users can read {shown}, and we can't change that: run chmod o-r on it")
-        elif was_shared:
+            warn = self.warn or _warn_script
+            warn(f"other users can read {shown}, and we can't change that: run chmod o-r on it")
+        elif was_shared and self.warn:
             self.warn(f"{shown} is private now: to keep sharing it, use its group or an ACL")
         self._give_to_owner(file)
 
@@ -119,6 +122,11 @@ LIVE = Privacy(is_for_caller=False)
 def for_command(warn: Callable[[str], None]) -> Privacy:
     """Return the privacy of a command's output. Unlike a library, a command has its process to itself."""
     return Privacy(may_switch_user=True, warn=warn)
+
+
+def _warn_script(text: str) -> None:
+    package = Path(__file__).parents[2]
+    warnings.warn(text, skip_file_prefixes=(f"{package}{os.sep}",))
 
 
 def _is_public(file: _Path | int) -> bool:
