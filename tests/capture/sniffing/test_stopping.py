@@ -92,6 +92,19 @@ def test_discarded_text_is_mentioned_and_a_second_ctrl_c_still_saves(tmp_path, p
 
 
 @pytest.mark.long
+def test_one_ctrl_c_waits_for_the_reader_of_the_text_if_there_is_no_file():
+    with sniffing("-v") as process:
+        send(6)
+        await_blocked(process)
+        process.send_signal(signal.SIGINT)
+        text = b""
+        while chunk := process.stdout.read(8192):
+            text += chunk
+            time.sleep(0.1)
+    assert text.count(b"k299") == 6
+
+
+@pytest.mark.long
 def test_one_ctrl_c_waits_for_the_reader_of_a_capture(tmp_path):
     with sniffing("-w", "-") as process:
         threading.Thread(target=process.stderr.read, daemon=True).start()
