@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests how the ``report`` command handles errors and Ctrl-C. test_page.py tests the page that it writes."""
 
+import re
 import sys
 
 import pytest
 
 from scapy_chitchat.util.shell import install_command
-from tests.support import ROOT
+from tests.support import PCAPS, ROOT
 from tests.support.capture_files import pcap_header
 from tests.support.captures import THREE_NODES_PCAP
-from tests.support.commands import run
+from tests.support.commands import output_of, run
 from tests.support.processes import run_and_interrupt, run_python
 from tests.support.systems import needs_linux
 
@@ -87,3 +88,13 @@ def test_since_after_the_last_message_exits_1_even_if_a_node_dies_in_the_last_ro
     result = run("report", "--since", "+6000", capture, "-o", tmp_path / "report.html")
     assert result.returncode == 1
     assert "no messages after --since" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("period", "is_excerpt"),
+    [(["--until", "+6"], True), (["--since", "+2"], True), (["--since", "+0", "--until", "+10m"], False)],
+)
+def test_excerpt_says_so_next_to_its_verdict(period, is_excerpt):
+    page = output_of("report", "-o", "-", *period, PCAPS / "quickwit-metastore-killed.pcap.gz")
+    header = page.partition("<header>")[2].partition("</header>")[0]
+    assert bool(re.search(r"excerpt of the capture, from \+[0-9.]+ s to \+[0-9.]+ s", header)) == is_excerpt
