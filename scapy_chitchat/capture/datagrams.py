@@ -23,7 +23,8 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.files.frame import RAW_IP, Frame
+from scapy_chitchat.capture.files.frame import RAW_IP, Frame, RemarkedFrame
+from scapy_chitchat.capture.files.pcapng_options import comment_of
 from scapy_chitchat.capture.headers.ethertypes import TooDeep
 from scapy_chitchat.capture.headers.ip_udp import FRAGMENT_BITS, IPV4_HEADER_SIZE, PLAIN_FIRST_BYTE, PLAIN_LAYOUTS
 from scapy_chitchat.capture.headers.link_types import USUAL_HEADERS
@@ -75,6 +76,8 @@ class Datagram(NamedTuple):
     """The index of the interface in the capture. Always 0 if the file format doesn't record interfaces."""
     network: str = ""
     """The VLANs and virtual networks that the datagram was on, such as "vlan 7". Each has its own address space."""
+    comment: str = ""
+    """The first comment on any of the frames that carried the datagram, such as the label of a mutation."""
 
     @property
     def nanoseconds(self) -> int:
@@ -104,9 +107,10 @@ class _DatagramOrigin(Struct, gc=False):
     frame: Frame
     """The frame that completed the datagram."""
     frames: tuple[Frame, ...]
-    """All the frames that carried it. Empty unless frames are kept."""
+    """All the frames that carried it if frames are kept, or else only those with a comment."""
     ends: RawEnds
     encapsulation: Encapsulation
+    comment: str
 
 
 class _EndpointCache(dict[bytes, tuple[str, int, str, int]]):
@@ -168,6 +172,7 @@ class DatagramReader:
         counters.frames += 1
         counters.bytes += size
         kept_frames = (frame,) if self._keep_frames else ()
+        comment = comment_of((frame,)) if isinstance(frame, RemarkedFrame) and frame.remarks.packet else ""
 
         # The fast path. It is written out here because each function call would add noticeably to its cost.
         layout = self._plain_layouts.get(linktype)
@@ -201,12 +206,14 @@ class DatagramReader:
                         capture,
                         interface,
                         "",  # network
+                        comment,
                     )
                     return _new(Datagram, fields)
 
         if type(frame) is DatagramFrame:
             return self._read_given(frame, kept_frames)
-        return self._read_general(frame, kept_frames)
+        # If this is a fragment, its comment has to last until the datagram is complete.
+        return self._read_general(frame, (frame,) if comment else kept_frames)
 
     def take_joined(self) -> list[Datagram]:
         """Return the datagrams that Linux coalesced into the last frame, if any, and forget them."""
@@ -236,7 +243,7 @@ class DatagramReader:
         ends = address_bytes(given.source), given.source_port, address_bytes(given.destination), given.destination_port
         if given.cut:
             self.counters.cut_frames += 1
-        origin = _DatagramOrigin(frame, kept_frames, ends, Encapsulation(given.tunnel, given.network))
+        origin = _DatagramOrigin(frame, kept_frames, ends, Encapsulation(given.tunnel, given.network), given.comment)
         return self._build(origin, given.data, given.cut, ident=0)
 
     def _read_general(self, frame: Frame, kept_frames: tuple[Frame, ...]) -> Datagram | None:
@@ -262,7 +269,7 @@ class DatagramReader:
     def _read_udp(self, frame: Frame, udp: UdpPacket) -> Datagram | None:
         """Return the datagram in a UDP packet. If there are several, keep them for ``take_joined`` and return None."""
         ends = (udp.ip.source, udp.source_port, udp.ip.destination, udp.destination_port)
-        origin = _DatagramOrigin(frame, udp.ip.frames, ends, udp.ip.encapsulation)
+        origin = _DatagramOrigin(frame, udp.ip.frames, ends, udp.ip.encapsulation, comment_of(udp.ip.frames))
         part_size = self._check_for_gro(frame, udp)
         if part_size:
             self._split_joined(origin, udp, part_size)
@@ -311,8 +318,9 @@ class DatagramReader:
         self.counters.datagrams += 1
         source, source_port, destination, destination_port = origin.ends
         text_ends = address_text(source), source_port, address_text(destination), destination_port
-        fields = (number, time, decimals, *text_ends, data, cut, tunnel, origin.frames, capture, interface, network)
-        return _new(Datagram, fields)
+        frames = origin.frames if self._keep_frames else ()
+        fields = (number, time, decimals, *text_ends, data, cut, tunnel, frames, capture, interface, network)
+        return _new(Datagram, (*fields, origin.comment))
 
 
 def _bytes_cut(udp: UdpPacket) -> int:

@@ -215,6 +215,7 @@ def _sections_on_running() -> Iterator[str]:
     )
     yield paragraph(
         """A wrapper such as a script or `docker run` has 5 s to clean up after SIGTERM before its processes are killed.
+        On Linux, the next node only starts once they have all exited, or after another 5 s.
         Run Docker with `--init --rm --network host`; without `--init`, the node ignores SIGTERM. The node is stopped
         even if the fuzzer is killed, unless you kill every Python process at once."""
     )

@@ -88,6 +88,18 @@ def summary_lines(
         yield f"format      raw IP, without the Ethernet headers that tcpreplay needs{hint}"
 
 
+def missing_versions_note(messages: MessageStream) -> str:
+    """Return a sentence if ``--fill-gaps`` couldn't find some versions in the selected messages, or else ""."""
+    counts = messages.missing.counts()
+    if not counts:
+        return ""
+    at_least = "" if messages.missing.is_exact else "at least "
+    return (
+        f"the messages leave out {at_least}{counted(sum(counts), 'version')} of {counted(len(counts), 'member')}, so "
+        "those keys are missing: to get every key, capture a node as it starts"
+    )
+
+
 def verification_line(
     messages: MessageStream, members: int, keys: int, *, deleted_keys: int = 0, is_complete: bool = True
 ) -> str:

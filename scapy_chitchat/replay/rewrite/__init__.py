@@ -2,8 +2,8 @@
 """Changes captured messages so that another node accepts them.
 
 ``Rewriting`` below says what to change, and rewriter.py does it, with generations.py for ``--new-generation``. gaps.py
-fills the gaps in deltas, and kept_headers.py copies fields from captured packets. The two classes are defined here
-because stored pickles name this module.
+fills the gaps in deltas, missing_versions.py counts what was in them, and kept_headers.py copies fields from captured
+packets. The two classes are defined here because stored pickles name this module.
 """
 
 import re

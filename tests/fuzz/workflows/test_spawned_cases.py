@@ -2,6 +2,7 @@
 """Tests that ``replay --spawn`` keeps a case on one node, misses no crash, and only blames a message on evidence."""
 
 import random
+import signal
 import subprocess
 import time
 
@@ -71,6 +72,12 @@ def test_cases_that_alternate_get_a_warning_in_python_too(node, corpus):
 def test_cases_without_their_comments_get_a_warning(node, corpus, saved):
     (warning,) = replay(node, saved(rdpcap(str(corpus[0])), wrpcap), "--fresh").errors
     assert "have lost the comments" in warning
+
+
+def test_cases_whose_times_are_all_the_same_get_a_warning(node, corpus, tmp_path):
+    output_of("replay", "--topspeed", "-w", tmp_path / "at once", corpus[0])
+    (warning,) = replay(node, tmp_path / "at once", "--fresh").errors
+    assert "their times don't show where each case begins" in warning
 
 
 def comments_in(path):
@@ -171,3 +178,16 @@ def test_panic_fails_a_plain_replay_although_the_node_has_everything(node, tmp_p
         wait_until((tmp_path / "done").exists)
         result = replay_captures([introduces(ROLE)], started, cluster_id="demo")
     assert (result.failures, result.verified) == (["the node stopped: panicked: boom (src/b.rs:3)"], False)
+
+
+def test_ctrl_c_does_not_hide_a_panic_in_a_plain_replay(node, saved, tmp_path):
+    subprocess.run(["mkfifo", tmp_path / "ask"], check=True)
+    panics = script(tmp_path, '(read line <ask; echo "panicked at src/b.rs:3:1:"; echo boom; : >done) &\nexec "$@"')
+    words = ["replay", "-v", "--loop", "0", "--rate", "50", "--cluster-id", "demo", "--spawn", panics + node]
+    command = [*COMMAND, *words, saved([introduces(ROLE)])]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        process.stdout.readline()
+        (tmp_path / "ask").write_text("now\n")
+        wait_until((tmp_path / "done").exists)
+        process.send_signal(signal.SIGINT)
+        assert "the node stopped: panicked: boom" in process.communicate()[1]
