@@ -174,7 +174,8 @@ def test_outage_of_a_lossy_path_is_not_simply_blamed_on_the_node(monkeypatch, tm
 
         monkeypatch.setattr(printing, "print_line", cut_path)
         run("replay", "--to", relay.address, "--each", capture_of(tmp_path, [introduction(), Ack()]))
-    assert (outcomes[1].outcome, "lost" in outcomes[1].incomplete) == ("stopped", True)
+    assert outcomes[1].outcome == "stopped"
+    assert "lost" in outcomes[1].incomplete
 
 
 @pytest.mark.long
