@@ -241,6 +241,8 @@ class Process:
                 self.terminate(seconds)
         finally:  # even after Ctrl-C
             self._signal_group(signal.SIGKILL)
+            with suppress(ChildProcessError):  # it has already been reaped
+                os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)  # saves scanning all processes while it dies
             family.kill()
             self._release_watchdog()
             self._process.wait()

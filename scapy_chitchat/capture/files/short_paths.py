@@ -28,7 +28,7 @@ def short_names(paths: Sequence[str]) -> list[str]:
 def from_common_folder(paths: Sequence[str]) -> list[str]:
     """Return arguments that select the same captures in their nearest common folder.
 
-    The folders in between become ``*`` unless that would match something else. A URL is reduced to its short name.
+    The folders in between become wildcards, as far as those match nothing else. A URL is reduced to its short name.
     """
     local = [path for path in paths if path != "-" and not is_remote(path)]
     top = _common_folder(local)
@@ -40,11 +40,21 @@ def _with_hidden_folders(top: PurePath, parts: Sequence[str]) -> str:
     plain = str(PurePath(*parts))
     if len(parts) < 2:
         return plain
-    *folders, name = parts
     is_pattern = not os.path.lexists(top / plain)
-    matches = glob.glob(plain, root_dir=top, recursive=True) if is_pattern else [plain]
-    hidden = os.path.join(*("*" for _ in folders), name if is_pattern else glob.escape(name))
-    return hidden if sorted(glob.glob(hidden, root_dir=top)) == sorted(matches) else plain
+    wanted = sorted(glob.glob(plain, root_dir=top, recursive=True)) if is_pattern else [plain]
+    *folders, name = parts if is_pattern else map(glob.escape, parts)
+    wildcards = ["*" if is_pattern and glob.has_magic(folder) else _mask(folder) for folder in parts[:-1]]
+    for hidden in range(len(folders), 0, -1):
+        pattern = os.path.join(*wildcards[:hidden], *folders[hidden:], name)
+        if sorted(glob.glob(pattern, root_dir=top)) == wanted:
+            return pattern
+    return plain
+
+
+def _mask(folder: str) -> str:
+    """Return one ? per character. With a * for each folder, finding the file could mean searching the whole disk."""
+    first = "." if folder.startswith(".") else "?"  # a wildcard doesn't match a leading dot
+    return first.ljust(len(folder), "?")
 
 
 def _parts_below(top: PurePath, path: str) -> tuple[str, ...]:
@@ -60,7 +70,9 @@ def _common_folder(paths: Sequence[str]) -> PurePath:
 
 def _folder_of(path: str) -> str:
     if glob.has_magic(path) and not os.path.lexists(path):
-        return os.path.dirname(re.split(r"[*?[]", path)[0])
+        # With **, there is no telling which part of the pattern belongs to which folder.
+        folders = [] if "**" in path else [os.path.abspath(PurePath(match).parent) for match in glob.glob(path)]
+        return os.path.commonpath(folders) if folders else os.path.dirname(re.split(r"[*?[]", path)[0])
     if PurePath(path).name in ("", ".."):  # going up from "." would reveal a name that the user hasn't typed
         return path
     return str(PurePath(path).parent)

@@ -96,7 +96,7 @@ def missing_versions_note(messages: MessageStream) -> str:
     at_least = "" if messages.missing.is_exact else "at least "
     return (
         f"the messages leave out {at_least}{counted(sum(counts), 'version')} of {counted(len(counts), 'member')}, so "
-        "those keys are missing: to get every key, capture a node as it starts"
+        "any keys in them are missing: to get every key, capture a node as it starts"
     )
 
 

@@ -11,18 +11,22 @@ from scapy_chitchat.capture.files.short_paths import from_common_folder, short_n
 from tests.support.captures import THREE_NODES_PCAP
 
 FILES = ["top/a/g.pcap", "top/b/g.pcap", "top/c/g.pcap", "top/a/one.pcap", "top/b/two [1].pcap", "top/g.pcap"]
+FILES += ["top/home/.acme/a/x.pcap", "top/home/.acme/b/x.pcap", "top/home/older/y.pcap", "top/home/new/y.pcap"]
 
 
 @pytest.mark.parametrize(
     ("given", "folder", "arguments", "names"),
     [
         (["top/a/one.pcap"], "top/a", ["one.pcap"], ["one.pcap"]),
-        (FILES[3:5], "top", ["*/one.pcap", "*/two [[]1].pcap"], ["one.pcap", "two [1].pcap"]),
+        (FILES[3:5], "top", ["?/one.pcap", "?/two [[]1].pcap"], ["one.pcap", "two [1].pcap"]),
         (FILES[:2], "top", ["a/g.pcap", "b/g.pcap"], ["a/g.pcap", "b/g.pcap"]),
-        (FILES[1:4], "top", ["b/g.pcap", "c/g.pcap", "*/one.pcap"], ["b/g.pcap", "c/g.pcap", "one.pcap"]),
+        (FILES[1:4], "top", ["b/g.pcap", "c/g.pcap", "?/one.pcap"], ["b/g.pcap", "c/g.pcap", "one.pcap"]),
         (["top/g.pcap", "top/c/g.pcap"], "top", ["g.pcap", "c/g.pcap"], ["g.pcap", "c/g.pcap"]),
         (["top/*/g.pcap"], "top", ["*/g.pcap"], ["g.pcap"]),
-        (["top/a/o*", "top/b/t*"], "top", ["*/o*", "*/t*"], ["o*", "t*"]),
+        (["top/a/o*", "top/b/t*"], "top", ["?/o*", "?/t*"], ["o*", "t*"]),
+        (["top/*/one*"], "top/a", ["one*"], ["one*"]),
+        (["top/g.pcap", "top/home/new/y.pcap"], "top", ["g.pcap", "????/???/y.pcap"], ["g.pcap", "y.pcap"]),
+        (["top/g.pcap", "top/home/.acme/a/x.pcap"], "top", ["g.pcap", "????/.????/a/x.pcap"], ["g.pcap", "x.pcap"]),
         (["top/a"], "top", ["a"], ["a"]),
         (["top/a/.."], "top", ["."], ["."]),
     ],

@@ -6,7 +6,7 @@ from scapy.utils import wrpcap
 
 from scapy_chitchat import ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, replay_captures
 from scapy_chitchat.testing.node import NodeUnderTest
-from tests.support.captures import THREE_NODES_PCAP
+from tests.support.captures import FIVE_NODES_PCAP, THREE_NODES_PCAP
 from tests.support.commands import run
 from tests.support.spawning import DAVE, NO_ROUNDS, framed, plain_node
 
@@ -41,6 +41,11 @@ def test_summary_counts_gaps_and_members_that_are_only_in_digests(tmp_path, opti
 def test_nothing_is_missing_if_a_later_message_has_it(tmp_path):
     assert "missing" not in summary_of([*LATE, EVERYTHING], tmp_path)
     assert "missing" not in run("replay", "--fill-gaps", "-w", tmp_path / "whole", THREE_NODES_PCAP).stdout
+
+
+def test_versions_that_spread_during_the_capture_count_too(tmp_path):
+    result = run("replay", "--fill-gaps", "--type", "Syn", "-w", tmp_path / "out", FIVE_NODES_PCAP)
+    assert "leave out 49 versions of 5 members" in result.stdout  # only one node's Syns list the 50th
 
 
 def test_count_is_marked_if_there_are_too_many_gaps_to_remember(tmp_path):
