@@ -1,6 +1,4 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A migration of stored data: results that 4.0.0 has pickled look for their classes in this module."""
 
-from scapy_chitchat.node.probing.answers import ToldMember
-
-__all__ = ["ToldMember"]
+from scapy_chitchat.node.probing.answers import ToldMember  # noqa: F401

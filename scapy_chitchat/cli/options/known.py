@@ -1,11 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the value of ``--known``, for ``fuzz run`` and ``replay``."""
+"""Declares ``--known`` and reads its value, for ``fuzz run`` and ``replay``."""
 
 from pathlib import Path
+from typing import Annotated
 
 from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.util.file_formats import text_of
 lazy from scapy_chitchat.fuzz.findings.known import CRATE, Known
+
+KnownFile = Annotated[
+    str,
+    Option(
+        "--known FILE",
+        "Don't fail for the findings or crashes in FILE (one per line). Use 'crate' for chitchat's own known bugs.",
+        role="input",
+    ),
+]
 
 
 def read_known(value: str) -> Known:

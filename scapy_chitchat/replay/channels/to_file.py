@@ -11,13 +11,7 @@ from scapy_chitchat.net.udp import (
 )
 from scapy_chitchat.replay.messages import Outgoing, comment_for
 from scapy_chitchat.replay.rewrite import Rewriting, endpoints
-from scapy_chitchat.replay.rewrite.kept_headers import (
-    BROADCAST,
-    ether_type_of,
-    kept_macs_and_tags,
-    packets_like,
-    with_ip_header,
-)
+from scapy_chitchat.replay.rewrite.kept_headers import BROADCAST, ether_type_of, kept_macs_and_tags, packets_like
 from scapy_chitchat.util.outputs.files import OpenFile
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
@@ -79,8 +73,7 @@ class ToFileWithHeaders(ToFile):
         macs = kept_macs_and_tags(message.datagram, message.link) or BROADCAST + _MADE_UP_MAC
         header = macs + ether_type_of(ends).to_bytes(2, "big")
         self._ident += 1
-        captured = with_ip_header(message.datagram)  # it still has its whole frames, for their comment
-        for packet in packets_like(captured, ends, message.data, self._ident, _ETHERNET_MTU, header):
+        for packet in packets_like(message.datagram, ends, message.data, self._ident, _ETHERNET_MTU, header):
             self._writer.write(header + packet, nanoseconds, comment_for(message))
         if header[:6] == BROADCAST:
             self.broadcasts += 1

@@ -44,6 +44,7 @@ def all_messages(short_capture):
 FILTERS_THAT_EXCLUDE_SYN = [
     "--since +1h",
     "--until 0",
+    "--frame 2",
     "--from x",
     "--to x",
     "--cluster x",

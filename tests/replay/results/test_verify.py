@@ -103,7 +103,10 @@ def test_gap_only_causes_a_warning_without_verify(replay):
     "options", [{"fill_gaps": True}, {"rewriting": Rewriting(fill_gaps=True)}], ids=["argument", "in Rewriting"]
 )
 def test_keys_after_a_gap_are_verified_with_fill_gaps(replay, options):
-    assert_verified(replay(SYN, ack_with_keys(5, after=4), **options))
+    result = replay(SYN, ack_with_keys(5, after=4), **options)
+    assert (result.verified, result.failures) == (True, [])
+    (warning,) = result.warnings
+    assert "leave out 4 versions of 1 member" in warning
 
 
 # --- edited values ---
