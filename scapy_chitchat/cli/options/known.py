@@ -13,7 +13,8 @@ KnownFile = Annotated[
     str,
     Option(
         "--known FILE",
-        "Don't fail for the findings or crashes in FILE (one per line). Use 'crate' for chitchat's own known bugs.",
+        "Don't fail for the crashes or fuzzer findings in FILE (one per line). Use 'crate' for chitchat's own known "
+        "bugs. In replay, this needs --each and --spawn.",
         role="input",
     ),
 ]
