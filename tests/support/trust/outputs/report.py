@@ -221,7 +221,9 @@ def wrong_spread(report):
             continue
         version, seconds = int(timed[2]), float(timed[3])
         announced = report.received_at(owner, owner, version)
-        deadline = announced + seconds + SPREAD
+        # The title is about the very last node, whereas the page's figures leave out the late ones.
+        counted_seconds = max((delay for _, delay in ladder["there"]), default=seconds)
+        deadline = announced + counted_seconds + SPREAD
         if announced < report.start or deadline > report.end:
             continue
         left_out = [
@@ -229,11 +231,12 @@ def wrong_spread(report):
         ]
         if left_out and "reached all nodes" in report.text:
             yield f"{ladder['title']} didn't reach all nodes"
-        receivers = [report.charted_pod(observer) for observer, _ in ladder["there"]]
-        if all(receivers) and "upper bounds" not in report.text:
-            real = max(report.received_at(pod, owner, version) for pod in receivers) - announced
-            if seconds > real + SPREAD:
-                yield f"{ladder['title']} really took {real:.1f} s"
+        for claimed, bars in (counted_seconds, ladder["there"]), (seconds, [*ladder["there"], *ladder["late"]]):
+            receivers = [report.charted_pod(observer) for observer, _ in bars]
+            if receivers and all(receivers) and "upper bounds" not in report.text:
+                real = max(report.received_at(pod, owner, version) for pod in receivers) - announced
+                if claimed > real + SPREAD:
+                    yield f"{ladder['title']} really took {real:.1f} s"
 
 
 def old_value_spreads(report):
