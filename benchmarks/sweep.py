@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Times making mutations, and sweeps a captured SynAck against shard-router, first without bugs and then with each.
+"""Times making and saving mutations, and sweeps a captured SynAck against shard-router, without bugs and with each.
 
     sudo .venv/bin/python -m benchmarks.sweep [COMMIT]
 
-With a commit, it also compares the time for making mutations with that commit's. It needs the nodes in tests/peer, and
-root for a network namespace.
+With a commit, it also compares the times for making and saving with that commit's. It needs the nodes in tests/peer,
+and root for a network namespace.
 """
 
 import argparse
 import subprocess
 import sys
 import time
+from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -27,6 +28,7 @@ RUNS = 3
 
 MAKE_MUTATIONS = """
 import sys, time
+from scapy.utils import wrpcapng
 from scapy_chitchat import Chitchat, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp
 from scapy_chitchat.fuzz import mutations
 
@@ -35,13 +37,15 @@ digest = [NodeDigest(**member, heartbeat=1) for member in members]
 delta = [op for member in members for op in (NodeOp(**member), KeyValueOp(key="role", value="leader"))]
 packet = Chitchat() / ChitchatSynAck(digest=digest, delta=delta)
 started = time.perf_counter()
-count = len(list(mutations(packet)))
-print(time.perf_counter() - started, count)
+cases = list(mutations(packet))
+if sys.argv[2] == "made and saved":  # a mutation only gets its items when it is used
+    wrpcapng("mutations.pcapng", cases)
+print(time.perf_counter() - started, len(cases))
 """
 
 
-def time_mutations(member_count: int, commits: list[str | None], folder: str) -> None:
-    command = [sys.executable, "-c", MAKE_MUTATIONS, str(member_count)]
+def time_mutations(member_count: int, task: str, commits: list[str | None], folder: str) -> None:
+    command = [sys.executable, "-c", MAKE_MUTATIONS, str(member_count), task]
     results: dict[str | None, list[tuple[float, int]]] = {commit: [] for commit in commits}
     for _ in range(RUNS):
         for commit in commits:
@@ -49,7 +53,7 @@ def time_mutations(member_count: int, commits: list[str | None], folder: str) ->
             results[commit].append((float(seconds), int(count)))
     own_seconds, count = min(results.pop(None))
     ratios = [f"; {own_seconds / min(runs)[0]:.2f} times as long as {commit}" for commit, runs in results.items()]
-    print(f"{member_count:3} members: {count} mutations in {own_seconds:.1f} s", *ratios, sep="")
+    print(f"{member_count:3} members: {count} mutations {task} in {own_seconds:.1f} s", *ratios, sep="")
 
 
 def time_sweep(capture: Path, bug: str) -> None:
@@ -71,8 +75,8 @@ def main() -> None:
     parser.add_argument("commit", nargs="?")
     commit = parser.parse_args().commit
     with TemporaryDirectory() as folder:
-        for member_count in (1, 30, 300):
-            time_mutations(member_count, [None, commit] if commit else [None], folder)
+        for member_count, task in product((1, 30, 300), ("made", "made and saved")):
+            time_mutations(member_count, task, [None, commit] if commit else [None], folder)
         with enter_private_network():
             for bug in ("", *BUGS):
                 time_sweep(Path(folder, "sweep.pcapng"), bug)

@@ -2,12 +2,16 @@
 """``mutations``, which breaks each field of a message in turn.
 
 The values to try follow from each field's class. strategies/swept_keys.py adds those that follow from the user's keys.
+
+Each mutation needs its own items, so that editing one can't change another. For a large cluster, that adds up to
+hundreds of megabytes, so a mutation only gets them when its body is first used.
 """
 
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 from scapy.layers.inet import IP, UDP
@@ -33,6 +37,7 @@ from scapy_chitchat.util.units import MILLISECOND
 from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
 from scapy_chitchat.wire.edits.frame_lengths import is_layer
 from scapy_chitchat.wire.edits.frame_updates import computable_fields
+from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.field_contract import holds_items
 from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, StringField
@@ -113,9 +118,9 @@ def _packets(headers: Packet, original: bytes, keys: list[int]) -> Iterator[Pack
         number = len(seen)
         seen.add(data)
         packet = headers.copy()
-        packet.add_payload(Chitchat(data) if message is None else message)
         packet.time = EDecimal(SWEEP_EPOCH // MILLISECOND + number - 1) / 1000
-        packet.comment = change.label(number).encode()
+        packet.comment = change.label(number).encode()  # later, Scapy would search the body for a field of that name
+        packet.add_payload(message)
         yield packet
 
 
@@ -159,8 +164,8 @@ def _room_above(headers: Packet) -> int:
 
 class _Changed(NamedTuple):
     data: bytes
-    message: Packet | None = None
-    """The layers with the changed field. None if dissecting ``data`` gives the same."""
+    message: Packet
+    """The layers with the changed field."""
 
 
 def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Changed]]:
@@ -174,7 +179,15 @@ def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Ch
         for change, changed in _Mutator(encode(storable)).changes_in_list("delta", only=KeyValueOp):
             yield change._replace(is_rebuilt=True), changed
     for change, data in key_changes(storable, keys):
-        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data)
+        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data, _dissected_on_first_use(data))
+
+
+def _dissected_on_first_use(data: bytes) -> Chitchat:
+    """Return the equivalent of ``Chitchat(data)``, for a message with a valid header."""
+    header = Chitchat(data[:HEADER_SIZE])
+    header.original = data
+    header._defer_body(lambda: Chitchat(data).payload)
+    return header
 
 
 class _Mutator:
@@ -225,14 +238,20 @@ class _Mutator:
         message = self._skeleton.copy()
         message.payload.getfieldval(name)[index].setfieldval(field.name, value)
         data = message.build_alone()
-        for list_name in self._list_names:
-            items, originals = message.payload.getfieldval(list_name), self._message.payload.getfieldval(list_name)
-            for position, original in enumerate(originals):
-                if type(items[position]) is bytes:
-                    # We have dissected the original and never edit it, so we can skip the checks that ``copy`` makes.
-                    items[position] = blank(type(original), original.fields.copy())
-            adopt(message.payload, items)
+        message._defer_body(partial(self._with_items_restored, message.payload))
         return _Changed(data, message)
+
+    def _with_items_restored(self, body: Packet) -> Packet:
+        """Replace the bytes in the lists of a copy of the skeleton's body with new items, and return that body."""
+        for name in self._list_names:
+            items, originals = body.getfieldval(name), self._message.payload.getfieldval(name)
+            # We have dissected the originals and never edit them, so we can skip the checks that ``copy`` makes.
+            items[:] = [
+                blank(type(original), original.fields.copy()) if type(item) is bytes else item
+                for item, original in zip(items, originals, strict=True)
+            ]
+            adopt(body, items)
+        return body
 
 
 def _fields_of(layer: Packet) -> list[BareField]:

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``mutations``. The messages are built from the layers, so these tests also cover any addition to them."""
 
+import copy
+import gc
+import pickle
 import re
 from itertools import product
 
@@ -127,6 +130,52 @@ def test_editing_one_copy_leaves_the_others_alone(label):
     edited = [field_of(case) for case in cases].index(label)
     cases[edited].digest[3].heartbeat = 99
     assert [index for index, case in enumerate(cases) if data_of(case) != before[index]] == [edited]
+
+
+def test_mutations_only_get_their_items_when_they_are_used():
+    def count_entries():
+        gc.collect()
+        return sum(type(instance) is NodeDigest and instance.node_id == "m5" for instance in gc.get_objects())
+
+    before = count_entries()
+    cases = list(mutations(syn_ack(members=9)))
+    unused = count_entries()
+    assert unused - before < len(cases) / 10
+    for case in cases:
+        data_of(case)
+    assert count_entries() - unused > len(cases) * 0.9
+
+
+def assigned(name, value):
+    def use(case):
+        setattr(case[Chitchat], name, value)
+        return bytes(case)
+
+    return use
+
+
+FIRST_USES = {
+    "bytes": bytes,
+    "repr": repr,
+    "command": lambda case: case.command(),
+    "show": lambda case: case.show(dump=True),
+    "copy": lambda case: copy.deepcopy(case).command(),
+    "pickle": lambda case: bytes(pickle.loads(pickle.dumps(case[UDP].payload))),
+    "original": lambda case: case[UDP].payload.original,
+    "links": lambda case: case.delta[2].parent.underlayer is case[UDP].payload,
+    "version": assigned("version", 1),
+    "list": assigned("digest", []),
+    "body": assigned("payload", ChitchatSyn(cluster_id="demo")),
+}
+
+
+@pytest.mark.parametrize("use", FIRST_USES.values(), ids=FIRST_USES)
+def test_mutation_of_a_key_behaves_like_a_dissected_message_from_its_first_use(use):
+    (case,), (expected,) = (picked(syn_ack(members=3), r"delta\[1\] left out") for _ in range(2))
+    message = Chitchat(data_of(expected))
+    expected[UDP].remove_payload()
+    expected.add_payload(message)
+    assert use(case) == use(expected)
 
 
 def test_copy_of_a_message_is_mutated_and_not_the_frame_that_it_came_from():

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The base classes of the layers in layers.py, which adapt Scapy's methods to a header, a body and certain items."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, ClassVar
 
 from scapy.config import conf
@@ -38,6 +38,8 @@ class HeaderLayer(WirePacket):
 
     _bodies: ClassVar[Mapping[MessageType, type[Packet]]]
     """The body layer for each message type."""
+    _make_body: Callable[[], Packet] | None = None
+    """The function that was given to ``_defer_body``, until the body is first used."""
 
     def read_fields(self, s: bytes) -> bytes:
         """Read the header, and return the bytes after it. A type that doesn't exist in that version is an error."""
@@ -82,6 +84,21 @@ class HeaderLayer(WirePacket):
         if "type" in self.overloaded_fields:
             # Demote the type that was read to a default. A new body then brings its own type, and Raw keeps this one.
             self.default_fields = {**self.default_fields, "type": self.fields.pop("type")}
+
+    def _defer_body(self, make_body: Callable[[], Packet]) -> None:
+        """Replace the body with one of the same type, which ``make_body`` creates when it is first used."""
+        object.__setattr__(self, "_make_body", make_body)
+        object.__delattr__(self, "payload")  # so any attempt to read it, even Scapy's, ends up in __getattr__
+
+    def __getattr__(self, attr: str) -> Any:
+        """Return a field's value, or create a deferred body."""
+        if attr != "payload" or self._make_body is None:
+            return super().__getattr__(attr)
+        body = self._make_body()
+        body.add_underlayer(self)
+        object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
+        object.__setattr__(self, "_make_body", None)
+        return body
 
     def _command(self, json: bool = False) -> list[tuple[str, object]]:
         pairs = super()._command(json)
