@@ -5,6 +5,8 @@ import copy
 import gc
 import pickle
 import re
+import time
+from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
@@ -144,6 +146,18 @@ def test_mutations_only_get_their_items_when_they_are_used():
     for case in cases:
         data_of(case)
     assert count_entries() - unused > len(cases) * 0.9
+
+
+def test_threads_that_use_a_mutation_at_once_get_the_same_body():
+    def make_slowly():
+        time.sleep(0.1)
+        return ChitchatSynAck()
+
+    message = syn_ack()
+    message._defer_body(make_slowly)
+    with ThreadPoolExecutor(4) as pool:
+        bodies = list(pool.map(lambda _: message.payload, range(4)))
+    assert all(body is message.payload for body in bodies)
 
 
 def assigned(name, value):

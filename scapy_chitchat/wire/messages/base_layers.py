@@ -2,6 +2,8 @@
 """The base classes of the layers in layers.py, which adapt Scapy's methods to a header, a body and certain items."""
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from threading import RLock
 from typing import Any, ClassVar
 
 from scapy.config import conf
@@ -32,6 +34,9 @@ from scapy_chitchat.wire.packet.displaying import for_haslayer, named_values
 from scapy_chitchat.wire.packet.wire_packet import UnreadBytes, WirePacket
 from scapy_chitchat.wire.protocol import MessageType, first_version
 
+_DEFERRED_BODY_LOCK = RLock()
+"""Keeps two threads from each creating the same deferred body, which would lose the edits to one of them."""
+
 
 class HeaderLayer(WirePacket):
     """The behavior of a message's header, which chooses the body and represents the whole message in its frame."""
@@ -39,7 +44,7 @@ class HeaderLayer(WirePacket):
     _bodies: ClassVar[Mapping[MessageType, type[Packet]]]
     """The body layer for each message type."""
     _make_body: Callable[[], Packet] | None = None
-    """The function that was given to ``_defer_body``, until the body is first used."""
+    """The function that was given to ``_defer_body``, if any."""
 
     def read_fields(self, s: bytes) -> bytes:
         """Read the header, and return the bytes after it. A type that doesn't exist in that version is an error."""
@@ -94,11 +99,13 @@ class HeaderLayer(WirePacket):
         """Return a field's value, or create a deferred body."""
         if attr != "payload" or self._make_body is None:
             return super().__getattr__(attr)
-        body = self._make_body()
-        body.add_underlayer(self)
-        object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
-        object.__setattr__(self, "_make_body", None)
-        return body
+        with _DEFERRED_BODY_LOCK:
+            with suppress(AttributeError):  # another thread may have created it while we were waiting
+                return object.__getattribute__(self, "payload")
+            body = self._make_body()
+            body.add_underlayer(self)
+            object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
+            return body
 
     def _command(self, json: bool = False) -> list[tuple[str, object]]:
         pairs = super()._command(json)
