@@ -220,6 +220,9 @@ def wrong_spread(report):
         if not owner:
             continue
         version, seconds = int(timed[2]), float(timed[3])
+        longest_bar = max((delay for _, delay in [*ladder["there"], *ladder["late"]]), default=0)
+        if seconds < longest_bar - 0.01:  # the title is rounded
+            yield f"{ladder['title']} has a bar of {longest_bar:.2f} s"
         announced = report.received_at(owner, owner, version)
         # The title is about the very last node, whereas the page's figures leave out the late ones.
         counted_seconds = max((delay for _, delay in ladder["there"]), default=seconds)
