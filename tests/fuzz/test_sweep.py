@@ -6,6 +6,7 @@ import gc
 import pickle
 import re
 import time
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
@@ -158,6 +159,22 @@ def test_threads_that_use_a_mutation_at_once_get_the_same_body():
     with ThreadPoolExecutor(4) as pool:
         bodies = list(pool.map(lambda _: message.payload, range(4)))
     assert all(body is message.payload for body in bodies)
+
+
+def test_creating_one_body_does_not_block_another():
+    first, second = syn_ack(), syn_ack()
+    with ThreadPoolExecutor(1) as pool:
+        first._defer_body(lambda: pool.submit(lambda: second.payload).result(timeout=5).copy())
+        second._defer_body(ChitchatSynAck)
+        assert first.payload == second.payload
+
+
+def test_body_that_is_removed_from_a_mutation_is_freed():
+    case, *_ = picked(syn_ack(), r"digest\[0\]\.heartbeat")
+    body = weakref.ref(case[ChitchatSynAck])
+    case[Chitchat].remove_payload()
+    gc.collect()
+    assert body() is None
 
 
 def assigned(name, value):

@@ -2,9 +2,8 @@
 """The base classes of the layers in layers.py, which adapt Scapy's methods to a header, a body and certain items."""
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
-from threading import RLock
-from typing import Any, ClassVar
+from threading import Lock
+from typing import Any, ClassVar, NamedTuple
 
 from scapy.config import conf
 from scapy.packet import Packet
@@ -34,8 +33,11 @@ from scapy_chitchat.wire.packet.displaying import for_haslayer, named_values
 from scapy_chitchat.wire.packet.wire_packet import UnreadBytes, WirePacket
 from scapy_chitchat.wire.protocol import MessageType, first_version
 
-_DEFERRED_BODY_LOCK = RLock()
-"""Keeps two threads from each creating the same deferred body, which would lose the edits to one of them."""
+
+class _DeferredBody(NamedTuple):
+    make: Callable[[], Packet]
+    lock: Lock
+    """Keeps two threads from each creating the body, which would lose the edits to one of them."""
 
 
 class HeaderLayer(WirePacket):
@@ -43,8 +45,8 @@ class HeaderLayer(WirePacket):
 
     _bodies: ClassVar[Mapping[MessageType, type[Packet]]]
     """The body layer for each message type."""
-    _make_body: Callable[[], Packet] | None = None
-    """The function that was given to ``_defer_body``, if any."""
+    _deferred_body: _DeferredBody | None = None
+    """Set by ``_defer_body``, until the body is first used."""
 
     def read_fields(self, s: bytes) -> bytes:
         """Read the header, and return the bytes after it. A type that doesn't exist in that version is an error."""
@@ -92,20 +94,21 @@ class HeaderLayer(WirePacket):
 
     def _defer_body(self, make_body: Callable[[], Packet]) -> None:
         """Replace the body with one of the same type, which ``make_body`` creates when it is first used."""
-        object.__setattr__(self, "_make_body", make_body)
+        object.__setattr__(self, "_deferred_body", _DeferredBody(make_body, Lock()))
         object.__delattr__(self, "payload")  # so any attempt to read it, even Scapy's, ends up in __getattr__
 
     def __getattr__(self, attr: str) -> Any:
         """Return a field's value, or create a deferred body."""
-        if attr != "payload" or self._make_body is None:
+        if attr != "payload":
             return super().__getattr__(attr)
-        with _DEFERRED_BODY_LOCK:
-            with suppress(AttributeError):  # another thread may have created it while we were waiting
-                return object.__getattribute__(self, "payload")
-            body = self._make_body()
-            body.add_underlayer(self)
-            object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
-            return body
+        if deferred := self._deferred_body:
+            with deferred.lock:
+                if self._deferred_body:  # another thread may have created it while we were waiting
+                    body = deferred.make()
+                    body.add_underlayer(self)
+                    object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
+                    object.__setattr__(self, "_deferred_body", None)
+        return object.__getattribute__(self, "payload")
 
     def _command(self, json: bool = False) -> list[tuple[str, object]]:
         pairs = super()._command(json)
