@@ -169,6 +169,14 @@ def test_creating_one_body_does_not_block_another():
         assert first.payload == second.payload
 
 
+@pytest.mark.timeout(10)
+def test_debugger_can_look_at_a_message_while_its_body_is_being_created():
+    message = syn_ack()
+    steps = iter([lambda: message.payload, ChitchatSynAck])
+    message._defer_body(lambda: next(steps)())
+    assert type(message.payload) is ChitchatSynAck
+
+
 def test_body_that_is_removed_from_a_mutation_is_freed():
     case, *_ = picked(syn_ack(), r"digest\[0\]\.heartbeat")
     body = weakref.ref(case[ChitchatSynAck])

@@ -2,7 +2,7 @@
 """The base classes of the layers in layers.py, which adapt Scapy's methods to a header, a body and certain items."""
 
 from collections.abc import Callable, Iterator, Mapping
-from threading import Lock
+from threading import RLock
 from typing import Any, ClassVar, NamedTuple
 
 from scapy.config import conf
@@ -36,8 +36,9 @@ from scapy_chitchat.wire.protocol import MessageType, first_version
 
 class _DeferredBody(NamedTuple):
     make: Callable[[], Packet]
-    lock: Lock
-    """Keeps two threads from each creating the body, which would lose the edits to one of them."""
+    lock: RLock
+    """Keeps two threads from each creating the body, which would lose the edits to one of them. It is reentrant
+    because a debugger or a signal handler may look at the message in the meantime."""
 
 
 class HeaderLayer(WirePacket):
@@ -94,7 +95,7 @@ class HeaderLayer(WirePacket):
 
     def _defer_body(self, make_body: Callable[[], Packet]) -> None:
         """Replace the body with one of the same type, which ``make_body`` creates when it is first used."""
-        object.__setattr__(self, "_deferred_body", _DeferredBody(make_body, Lock()))
+        object.__setattr__(self, "_deferred_body", _DeferredBody(make_body, RLock()))
         object.__delattr__(self, "payload")  # so any attempt to read it, even Scapy's, ends up in __getattr__
 
     def __getattr__(self, attr: str) -> Any:
