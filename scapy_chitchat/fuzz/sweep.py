@@ -37,7 +37,6 @@ from scapy_chitchat.util.units import MILLISECOND
 from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
 from scapy_chitchat.wire.edits.frame_lengths import is_layer
 from scapy_chitchat.wire.edits.frame_updates import computable_fields
-from scapy_chitchat.wire.encoding.headers import HEADER_SIZE
 from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.field_contract import holds_items
 from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, StringField
@@ -179,15 +178,7 @@ def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Ch
         for change, changed in _Mutator(encode(storable)).changes_in_list("delta", only=KeyValueOp):
             yield change._replace(is_rebuilt=True), changed
     for change, data in key_changes(storable, keys):
-        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data, _dissected_on_first_use(data))
-
-
-def _dissected_on_first_use(data: bytes) -> Chitchat:
-    """Return the equivalent of ``Chitchat(data)``, for a message with a valid header."""
-    header = Chitchat(data[:HEADER_SIZE])
-    header.original = data
-    header._defer_body(lambda: Chitchat(data).payload)
-    return header
+        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data, Chitchat._dissected_on_first_use(data))
 
 
 class _Mutator:

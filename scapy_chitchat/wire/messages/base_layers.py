@@ -3,7 +3,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from threading import RLock
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple, Self
 
 from scapy.config import conf
 from scapy.packet import Packet
@@ -92,6 +92,14 @@ class HeaderLayer(WirePacket):
         if "type" in self.overloaded_fields:
             # Demote the type that was read to a default. A new body then brings its own type, and Raw keeps this one.
             self.default_fields = {**self.default_fields, "type": self.fields.pop("type")}
+
+    @classmethod
+    def _dissected_on_first_use(cls, data: bytes) -> Self:
+        """Return the equivalent of ``Chitchat(data)`` with a deferred body. The header has to be valid."""
+        header = cls(data[:HEADER_SIZE])
+        header.original = data
+        header._defer_body(lambda: cls(data).payload)
+        return header
 
     def _defer_body(self, make_body: Callable[[], Packet]) -> None:
         """Replace the body with one of the same type, which ``make_body`` creates when it is first used."""
