@@ -14,8 +14,10 @@ def capturing(*arguments):
     command = [*SNIFF_COMMAND, "--user", "root", *arguments]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
         try:
-            first_line = process.stderr.readline()
-            assert "listening on" in first_line, first_line
+            line = process.stderr.readline()
+            if line.startswith("scapy-chitchat: other users can read"):  # true on SMB and in a bucket
+                line = process.stderr.readline()
+            assert "listening on" in line, line
             yield
         finally:
             process.terminate()

@@ -10,10 +10,12 @@ Network shares and mounted buckets may refuse or ignore chmod and chown, so neit
 import os
 import stat
 import warnings
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from scapy_chitchat.util.accounts import Account, effective_user, sudo_account
 from scapy_chitchat.util.text import one_line
@@ -90,7 +92,7 @@ class Privacy:
                 raise  # so that it tries again as root
         shown = one_line(os.fspath(name))
         if _is_public(file):
-            warn = self.warn or _warn_script
+            warn = self.warn or partial(_warn_script, os.path.dirname(name))
             warn(f"other users can read {shown}, and we can't change that: run chmod o-r on it")
         elif was_shared and self.warn:
             self.warn(f"{shown} is private now: to keep sharing it, use its group or an ACL")
@@ -124,9 +126,34 @@ def for_command(warn: Callable[[str], None]) -> Privacy:
     return Privacy(may_switch_user=True, warn=warn)
 
 
-def _warn_script(text: str) -> None:
+class _PublicOutputWarning(UserWarning):
+    folder = ""
+    """The folder that the output is in."""
+
+
+def _warn_script(folder: str, text: str) -> None:
+    warning = _PublicOutputWarning(text)
+    warning.folder = folder
     package = Path(__file__).parents[2]
-    warnings.warn(text, skip_file_prefixes=(f"{package}{os.sep}",))
+    warnings.warn(warning, skip_file_prefixes=(f"{package}{os.sep}",))
+
+
+@contextmanager
+def warning_once_per_folder(warn: Callable[[str], None]) -> Iterator[None]:
+    """Pass the warnings that a script would get to ``warn``. This is for a command that may write hundreds of files."""
+    show_in_python = warnings.showwarning
+    folders = set()
+
+    def show(message: Warning | str, *details: Any, **more: Any) -> None:
+        if not isinstance(message, _PublicOutputWarning):
+            show_in_python(message, *details, **more)
+        elif message.folder not in folders:
+            folders.add(message.folder)
+            warn(str(message))
+
+    with warnings.catch_warnings():
+        warnings.showwarning = show
+        yield
 
 
 def _is_public(file: _Path | int) -> bool:
