@@ -92,7 +92,7 @@ class Privacy:
                 raise  # so that it tries again as root
         shown = one_line(os.fspath(name))
         if _is_public(file):
-            warn = self.warn or partial(_warn_script, os.path.dirname(name))
+            warn = self.warn or partial(_warn_script, os.path.dirname(name) or os.curdir)
             warn(f"other users can read {shown}, and we can't change that: run chmod o-r on it")
         elif was_shared and self.warn:
             self.warn(f"{shown} is private now: to keep sharing it, use its group or an ACL")
@@ -140,7 +140,7 @@ def _warn_script(folder: str, text: str) -> None:
 
 @contextmanager
 def warning_once_per_folder(warn: Callable[[str], None]) -> Iterator[None]:
-    """Pass the warnings that a script would get to ``warn``. This is for a command that may write hundreds of files."""
+    """Replace a script's warnings about public files with one call to ``warn`` per folder, for a command with many."""
     show_in_python = warnings.showwarning
     folders = set()
 
@@ -149,9 +149,10 @@ def warning_once_per_folder(warn: Callable[[str], None]) -> Iterator[None]:
             show_in_python(message, *details, **more)
         elif message.folder not in folders:
             folders.add(message.folder)
-            warn(str(message))
+            shown = one_line(message.folder)
+            warn(f"other users can read the files in {shown}, and we can't change that: run chmod -R o-r on it")
 
-    with warnings.catch_warnings():
+    with warnings.catch_warnings(action="always", category=_PublicOutputWarning):
         warnings.showwarning = show
         yield
 
