@@ -63,7 +63,7 @@ def main():
     store_cluster_file(folder)
     store_fuzzer_files(folder)
     pickled_packets.write_samples(folder / "pickles")
-    pickled_results.write_samples(folder)
+    pickled_results.write_samples(folder.relative_to(Path.cwd()))  # a finding remembers its folder
     with contextlib.chdir(RELEASED_FOLDER / "ring"):
         output_of("export", "ring-0.pcapng", "-o", folder / "tables")
     unfinished.write_sample(f"unfinished-{__version__}")

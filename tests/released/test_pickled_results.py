@@ -46,6 +46,11 @@ def without_new_attributes(loaded, stored):
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
+def test_stored_finding_has_no_path_from_the_machine_that_made_it(folder):
+    assert "/tests/released/" not in json.dumps(stored_description(folder))
+
+
+@pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_results_load_whole_in_a_new_process(folder):
     command = [sys.executable, "-c", LOAD, folder / "results.pickle.xz"]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
