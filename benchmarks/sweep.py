@@ -11,7 +11,6 @@ import argparse
 import subprocess
 import sys
 import time
-from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -38,14 +37,13 @@ delta = [op for member in members for op in (NodeOp(**member), KeyValueOp(key="r
 packet = Chitchat() / ChitchatSynAck(digest=digest, delta=delta)
 started = time.perf_counter()
 cases = list(mutations(packet))
-if sys.argv[2] == "made and saved":  # a mutation only gets its items when it is used
-    wrpcapng("mutations.pcapng", cases)
+wrpcapng("mutations.pcapng", cases)
 print(time.perf_counter() - started, len(cases))
 """
 
 
-def time_mutations(member_count: int, task: str, commits: list[str | None], folder: str) -> None:
-    command = [sys.executable, "-c", MAKE_MUTATIONS, str(member_count), task]
+def time_mutations(member_count: int, commits: list[str | None], folder: str) -> None:
+    command = [sys.executable, "-c", MAKE_MUTATIONS, str(member_count)]
     results: dict[str | None, list[tuple[float, int]]] = {commit: [] for commit in commits}
     for _ in range(RUNS):
         for commit in commits:
@@ -53,7 +51,7 @@ def time_mutations(member_count: int, task: str, commits: list[str | None], fold
             results[commit].append((float(seconds), int(count)))
     own_seconds, count = min(results.pop(None))
     ratios = [f"; {own_seconds / min(runs)[0]:.2f} times as long as {commit}" for commit, runs in results.items()]
-    print(f"{member_count:3} members: {count} mutations {task} in {own_seconds:.1f} s", *ratios, sep="")
+    print(f"{member_count:3} members: {count} mutations made and saved in {own_seconds:.1f} s", *ratios, sep="")
 
 
 def time_sweep(capture: Path, bug: str) -> None:
@@ -75,8 +73,8 @@ def main() -> None:
     parser.add_argument("commit", nargs="?")
     commit = parser.parse_args().commit
     with TemporaryDirectory() as folder:
-        for member_count, task in product((1, 30, 300), ("made", "made and saved")):
-            time_mutations(member_count, task, [None, commit] if commit else [None], folder)
+        for member_count in (1, 30, 300):
+            time_mutations(member_count, [None, commit] if commit else [None], folder)
         with enter_private_network():
             for bug in ("", *BUGS):
                 time_sweep(Path(folder, "sweep.pcapng"), bug)

@@ -2,16 +2,12 @@
 """``mutations``, which breaks each field of a message in turn.
 
 The values to try follow from each field's class. strategies/swept_keys.py adds those that follow from the user's keys.
-
-Each mutation needs its own items, so that editing one can't change another. For a large cluster, that adds up to
-hundreds of megabytes, so a mutation only gets them when its body is first used.
 """
 
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Any, NamedTuple
 
 from scapy.layers.inet import IP, UDP
@@ -119,7 +115,7 @@ def _packets(headers: Packet, original: bytes, keys: list[int]) -> Iterator[Pack
         packet = headers.copy()
         packet.time = EDecimal(SWEEP_EPOCH // MILLISECOND + number - 1) / 1000
         packet.comment = change.label(number).encode()  # later, Scapy would search the body for a field of that name
-        packet.add_payload(message)
+        packet.add_payload(Chitchat(data) if message is None else message)
         yield packet
 
 
@@ -163,8 +159,8 @@ def _room_above(headers: Packet) -> int:
 
 class _Changed(NamedTuple):
     data: bytes
-    message: Packet
-    """The layers with the changed field."""
+    message: Packet | None = None
+    """The layers with the changed field. None if dissecting ``data`` gives the same."""
 
 
 def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Changed]]:
@@ -178,7 +174,7 @@ def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Ch
         for change, changed in _Mutator(encode(storable)).changes_in_list("delta", only=KeyValueOp):
             yield change._replace(is_rebuilt=True), changed
     for change, data in key_changes(storable, keys):
-        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data, Chitchat._dissected_on_first_use(data))
+        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data)
 
 
 class _Mutator:
@@ -229,20 +225,14 @@ class _Mutator:
         message = self._skeleton.copy()
         message.payload.getfieldval(name)[index].setfieldval(field.name, value)
         data = message.build_alone()
-        message._defer_body(partial(self._with_items_restored, message.payload))
+        for list_name in self._list_names:
+            items, originals = message.payload.getfieldval(list_name), self._message.payload.getfieldval(list_name)
+            for position, original in enumerate(originals):
+                if type(items[position]) is bytes:
+                    # We have dissected the original and never edit it, so we can skip the checks that ``copy`` makes.
+                    items[position] = blank(type(original), original.fields.copy())
+            adopt(message.payload, items)
         return _Changed(data, message)
-
-    def _with_items_restored(self, body: Packet) -> Packet:
-        """Replace the bytes in the lists of a copy of the skeleton's body with new items, and return that body."""
-        for name in self._list_names:
-            items, originals = body.getfieldval(name), self._message.payload.getfieldval(name)
-            # We have dissected the originals and never edit them, so we can skip the checks that ``copy`` makes.
-            items[:] = [
-                blank(type(original), original.fields.copy()) if type(item) is bytes else item
-                for item, original in zip(items, originals, strict=True)
-            ]
-            adopt(body, items)
-        return body
 
 
 def _fields_of(layer: Packet) -> list[BareField]:

@@ -1,13 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests ``mutations``. The messages are built from the layers, so these tests also cover any addition to them."""
 
-import copy
-import gc
-import pickle
+import multiprocessing
 import re
-import time
-import weakref
-from concurrent.futures import ThreadPoolExecutor
+import threading
 from itertools import product
 
 import pytest
@@ -40,6 +36,8 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM, ProtocolVersion, first_ve
 from tests.support.commands import output_of
 from tests.support.layer_versions import fields_in_version, filled
 from tests.support.spawning import framed, introduces, picked
+from tests.support.systems import needs_unix
+from tests.support.waiting import TIMEOUT
 
 MACS = {"src": "02:00:00:00:00:01", "dst": "02:00:00:00:00:02"}
 
@@ -135,86 +133,23 @@ def test_editing_one_copy_leaves_the_others_alone(label):
     assert [index for index, case in enumerate(cases) if data_of(case) != before[index]] == [edited]
 
 
-def test_mutations_only_get_their_items_when_they_are_used():
-    def count_entries():
-        gc.collect()
-        return sum(type(instance) is NodeDigest and instance.node_id == "m5" for instance in gc.get_objects())
+@needs_unix("fork")
+@pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
+def test_forked_child_can_use_the_mutations_that_a_thread_was_reading():
+    cases = picked(syn_ack(members=300), r"delta\[1\]\.value ")
 
-    before = count_entries()
-    cases = list(mutations(syn_ack(members=9)))
-    unused = count_entries()
-    assert unused - before < len(cases) / 10
-    for case in cases:
-        data_of(case)
-    assert count_entries() - unused > len(cases) * 0.9
+    def read():
+        for case in cases:
+            case.summary()
 
-
-def test_threads_that_use_a_mutation_at_once_get_the_same_body():
-    def make_slowly():
-        time.sleep(0.1)
-        return ChitchatSynAck()
-
-    message = syn_ack()
-    message._defer_body(make_slowly)
-    with ThreadPoolExecutor(4) as pool:
-        bodies = list(pool.map(lambda _: message.payload, range(4)))
-    assert all(body is message.payload for body in bodies)
-
-
-def test_creating_one_body_does_not_block_another():
-    first, second = syn_ack(), syn_ack()
-    with ThreadPoolExecutor(1) as pool:
-        first._defer_body(lambda: pool.submit(lambda: second.payload).result(timeout=5).copy())
-        second._defer_body(ChitchatSynAck)
-        assert first.payload == second.payload
-
-
-@pytest.mark.timeout(10)
-def test_debugger_can_look_at_a_message_while_its_body_is_being_created():
-    message = syn_ack()
-    steps = iter([lambda: message.payload, ChitchatSynAck])
-    message._defer_body(lambda: next(steps)())
-    assert type(message.payload) is ChitchatSynAck
-
-
-def test_body_that_is_removed_from_a_mutation_is_freed():
-    case, *_ = picked(syn_ack(), r"digest\[0\]\.heartbeat")
-    body = weakref.ref(case[ChitchatSynAck])
-    case[Chitchat].remove_payload()
-    gc.collect()
-    assert body() is None
-
-
-def assigned(name, value):
-    def use(case):
-        setattr(case[Chitchat], name, value)
-        return bytes(case)
-
-    return use
-
-
-FIRST_USES = {
-    "bytes": bytes,
-    "repr": repr,
-    "command": lambda case: case.command(),
-    "show": lambda case: case.show(dump=True),
-    "copy": lambda case: copy.deepcopy(case).command(),
-    "pickle": lambda case: bytes(pickle.loads(pickle.dumps(case[UDP].payload))),
-    "original": lambda case: case[UDP].payload.original,
-    "links": lambda case: case.delta[2].parent.underlayer is case[UDP].payload,
-    "version": assigned("version", 1),
-    "list": assigned("digest", []),
-    "body": assigned("payload", ChitchatSyn(cluster_id="demo")),
-}
-
-
-@pytest.mark.parametrize("use", FIRST_USES.values(), ids=FIRST_USES)
-def test_mutation_of_a_key_behaves_like_a_dissected_message_from_its_first_use(use):
-    (case,), (expected,) = (picked(syn_ack(members=3), r"delta\[1\] left out") for _ in range(2))
-    message = Chitchat(data_of(expected))
-    expected[UDP].remove_payload()
-    expected.add_payload(message)
-    assert use(case) == use(expected)
+    thread = threading.Thread(target=read)
+    child = multiprocessing.get_context("fork").Process(target=read)
+    thread.start()
+    child.start()
+    thread.join()
+    child.join(TIMEOUT)
+    child.kill()
+    assert child.exitcode == 0
 
 
 def test_copy_of_a_message_is_mutated_and_not_the_frame_that_it_came_from():

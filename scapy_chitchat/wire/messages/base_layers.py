@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The base classes of the layers in layers.py, which adapt Scapy's methods to a header, a body and certain items."""
 
-from collections.abc import Callable, Iterator, Mapping
-from threading import RLock
-from typing import Any, ClassVar, NamedTuple, Self
+from collections.abc import Iterator, Mapping
+from typing import Any, ClassVar
 
 from scapy.config import conf
 from scapy.packet import Packet
@@ -34,20 +33,11 @@ from scapy_chitchat.wire.packet.wire_packet import UnreadBytes, WirePacket
 from scapy_chitchat.wire.protocol import MessageType, first_version
 
 
-class _DeferredBody(NamedTuple):
-    make: Callable[[], Packet]
-    lock: RLock
-    """Keeps two threads from each creating the body, which would lose the edits to one of them. It is reentrant
-    because a debugger or a signal handler may look at the message in the meantime."""
-
-
 class HeaderLayer(WirePacket):
     """The behavior of a message's header, which chooses the body and represents the whole message in its frame."""
 
     _bodies: ClassVar[Mapping[MessageType, type[Packet]]]
     """The body layer for each message type."""
-    _deferred_body: _DeferredBody | None = None
-    """Set by ``_defer_body``, until the body is first used."""
 
     def read_fields(self, s: bytes) -> bytes:
         """Read the header, and return the bytes after it. A type that doesn't exist in that version is an error."""
@@ -92,32 +82,6 @@ class HeaderLayer(WirePacket):
         if "type" in self.overloaded_fields:
             # Demote the type that was read to a default. A new body then brings its own type, and Raw keeps this one.
             self.default_fields = {**self.default_fields, "type": self.fields.pop("type")}
-
-    @classmethod
-    def _dissected_on_first_use(cls, data: bytes) -> Self:
-        """Return the equivalent of ``Chitchat(data)`` with a deferred body. The header has to be valid."""
-        header = cls(data[:HEADER_SIZE])
-        header.original = data
-        header._defer_body(lambda: cls(data).payload)
-        return header
-
-    def _defer_body(self, make_body: Callable[[], Packet]) -> None:
-        """Replace the body with one of the same type, which ``make_body`` creates when it is first used."""
-        object.__setattr__(self, "_deferred_body", _DeferredBody(make_body, RLock()))
-        object.__delattr__(self, "payload")  # so any attempt to read it, even Scapy's, ends up in __getattr__
-
-    def __getattr__(self, attr: str) -> Any:
-        """Return a field's value, or create a deferred body."""
-        if attr != "payload":
-            return super().__getattr__(attr)
-        if deferred := self._deferred_body:
-            with deferred.lock:
-                if self._deferred_body:  # another thread may have created it while we were waiting
-                    body = deferred.make()
-                    body.add_underlayer(self)
-                    object.__setattr__(self, "payload", body)  # an ordinary assignment would count as an edit
-                    object.__setattr__(self, "_deferred_body", None)
-        return object.__getattribute__(self, "payload")
 
     def _command(self, json: bool = False) -> list[tuple[str, object]]:
         pairs = super()._command(json)
