@@ -110,14 +110,6 @@ class Watchdog:
         """Tell the watchdog which process group to stop, or 0 for none."""
         self._tell(b"%d\n" % group)
 
-    def announcement(self) -> Callable[[], None] | None:
-        """Return the function with which a new process tells the watchdog its group, before it runs its command.
-
-        If we did that ourselves, we could be killed first.
-        """
-        is_running = self._process is not None and self._process.poll() is None  # or the child would get SIGPIPE
-        return (lambda: self.watch(os.getpid())) if is_running else None
-
     def _tell(self, line: bytes) -> None:
         if self._process and self._process.stdin:
             with suppress(BrokenPipeError):
@@ -157,6 +149,7 @@ class Process:
         self._output = self.log.open_pipe()
         self._owns_watchdog = watchdog is None
         try:
+            # Don't add preexec_fn. It needs a full fork, which is slow in a large program, and can swallow Ctrl-C.
             self._process = subprocess.Popen(
                 words,
                 stdin=subprocess.PIPE,
@@ -164,7 +157,6 @@ class Process:
                 stderr=self._output.writer,
                 pass_fds=[self._output.reader],  # or a wrapper that cleans up after we are killed would get SIGPIPE
                 start_new_session=True,
-                preexec_fn=self._watchdog.announcement(),
                 env={**os.environ, **environment, MARK: self._watchdog.token},
             )
         except OSError as error:
@@ -173,6 +165,7 @@ class Process:
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
         finally:
             os.close(self._output.writer)
+        self._watchdog.watch(self.pid)
         self.is_wrapper = True
         """Whether this may be a wrapper, such as a shell. False once we know it is the node and has no children."""
 

@@ -35,6 +35,16 @@ def test_require_startable_accepts_quoted_or_embedded_shell_characters(command):
     require_startable(command)
 
 
+def test_start_runs_no_fork_handlers_since_they_would_swallow_ctrl_c():
+    program = """
+import os
+from scapy_chitchat.fuzz.process import Process
+os.register_at_fork(after_in_parent=lambda: print("forked"))
+Process("sleep 60").end()
+"""
+    assert subprocess.check_output([sys.executable, "-c", program]) == b""
+
+
 PARENT_PROGRAM = """
 import sys
 from concurrent.futures import ThreadPoolExecutor

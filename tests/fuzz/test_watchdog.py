@@ -53,3 +53,12 @@ def test_watchdog_kills_marked_processes_if_it_was_never_told_the_group(node, ma
         process.stdin.close()
         assert node.wait(TIMEOUT) == -signal.SIGKILL
     assert process.returncode == 0
+
+
+def test_watchdog_kills_a_node_that_only_gets_its_mark_after_the_fuzzer_has_died(mark):
+    with start_watchdog(mark) as process:
+        process.stdin.close()
+        with pytest.raises(subprocess.TimeoutExpired):
+            process.wait(0.5)
+        with subprocess.Popen([*PYTHON, "-c", "input()"], env={"MARK": mark}, stdin=PIPE) as node:
+            assert node.wait(TIMEOUT) == -signal.SIGKILL
