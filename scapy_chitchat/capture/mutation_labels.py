@@ -17,6 +17,9 @@ REBUILT_NOTE = "in a SynAck from version 0"
 REWRITTEN_NOTE = " (rewritten)"
 """Ends a label, or any other comment, if a replay has changed the message, so that the rest may no longer be true."""
 
+UNSTORED_CHANGE = re.compile(r"digest\[\d+\]\.max_version = ")
+"""Matches the label of a change that only affects a node's answer, so that no application can see it."""
+
 _MAX_REPEATED = 16
 """Longer bytes are abbreviated, and so is a longer string that only repeats one character."""
 

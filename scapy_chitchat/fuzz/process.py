@@ -166,6 +166,8 @@ class Process:
         finally:
             os.close(self._output.writer)
         self._watchdog.watch(self.pid)
+        self.is_crash_reported = False
+        """True once its panic or its exit has been turned into a Failure."""
         self.is_wrapper = True
         """Whether this may be a wrapper, such as a shell. False once we know it is the node and has no children."""
 

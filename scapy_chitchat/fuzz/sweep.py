@@ -6,9 +6,11 @@ The values to try follow from each field's class. strategies/swept_keys.py adds 
 
 import warnings
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from functools import partial
+from operator import attrgetter, methodcaller
+from typing import Any
 
 from scapy.layers.inet import IP, UDP
 from scapy.packet import Packet
@@ -34,10 +36,7 @@ from scapy_chitchat.wire.conditions import BareField, inner, is_on_wire
 from scapy_chitchat.wire.edits.frame_lengths import is_layer
 from scapy_chitchat.wire.edits.frame_updates import computable_fields
 from scapy_chitchat.wire.errors import UnbuildableError
-from scapy_chitchat.wire.field_contract import holds_items
 from scapy_chitchat.wire.fields import AddressField, BytesField, IPVersionField, KnownByteField, StringField
-from scapy_chitchat.wire.items.nesting import adopt
-from scapy_chitchat.wire.items.shortcuts import blank
 from scapy_chitchat.wire.layers import Chitchat, KeyValueOp
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
@@ -105,7 +104,7 @@ def _packets(headers: Packet, original: bytes, keys: list[int]) -> Iterator[Pack
     """``keys``: the indexes in the delta of the keys that get derived values."""
     seen = {original}
     max_size = _room_above(headers)
-    for change, (data, message) in _all_changes(original, keys):
+    for change, data, message in _all_changes(original, keys):
         if data in seen or len(data) > max_size:
             continue
         if is_unsafe_case(data):  # a wrong length can make a node read other bytes as an address
@@ -115,7 +114,7 @@ def _packets(headers: Packet, original: bytes, keys: list[int]) -> Iterator[Pack
         packet = headers.copy()
         packet.time = EDecimal(SWEEP_EPOCH // MILLISECOND + number - 1) / 1000
         packet.comment = change.label(number).encode()  # later, Scapy would search the body for a field of that name
-        packet.add_payload(Chitchat(data) if message is None else message)
+        packet.add_payload(message)
         yield packet
 
 
@@ -156,83 +155,53 @@ def _room_above(headers: Packet) -> int:
 
 # --- the changes ---
 
-
-class _Changed(NamedTuple):
-    data: bytes
-    message: Packet | None = None
-    """The layers with the changed field. None if dissecting ``data`` gives the same."""
+type _Mutation = tuple[Change, bytes, Chitchat]
+"""A change, and the bytes and the layers of a new message that has it."""
 
 
-def _all_changes(original: bytes, keys: list[int]) -> Iterator[tuple[Change, _Changed]]:
-    yield from _Mutator(original).all_changes()
+def _all_changes(original: bytes, keys: list[int]) -> Iterator[_Mutation]:
+    header = Chitchat(original)
+    for find_layer in (methodcaller("firstlayer"), attrgetter("payload")):
+        for field in _fields_of(find_layer(header)):
+            yield from _field_changes(header, find_layer, field)
+            if field.holds_packets:
+                yield from _list_changes(header, field.name)
     message = decode(original)
     if not keys_of(delta_of(message)):
         return
     storable = for_fresh_node(message)
     is_rebuilt = storable is not message
     if is_rebuilt:
-        for change, changed in _Mutator(encode(storable)).changes_in_list("delta", only=KeyValueOp):
-            yield change._replace(is_rebuilt=True), changed
+        for change, data, changed in _list_changes(Chitchat(encode(storable)), "delta", only=KeyValueOp):
+            yield change._replace(is_rebuilt=True), data, changed
     for change, data in key_changes(storable, keys):
-        yield change._replace(is_rebuilt=is_rebuilt), _Changed(data)
+        yield change._replace(is_rebuilt=is_rebuilt), data, Chitchat(data)
 
 
-class _Mutator:
-    """Makes copies of a message, each with one field changed."""
+def _list_changes(original: Chitchat, name: str, only: type[Packet] = Packet) -> Iterator[_Mutation]:
+    """Yield the changes to the fields of a list's items or blocks, or ``only`` to those of one kind."""
+    elements = original.payload.getfieldval(name)
+    for index in _sample(elements):
+        if isinstance(elements[index], only):
+            for field in _fields_of(elements[index]):
+                yield from _field_changes(original, partial(_element, name, index), field, f"{name}[{index}].")
 
-    def __init__(self, original: bytes) -> None:
-        self._original = original
-        self._message = Chitchat(original)
-        self._list_names = [field.name for field in _fields_of(self._message.payload) if holds_items(field)]
-        self._skeleton = Chitchat(original)
-        """The message with bytes in place of the items that we never change. That's much faster to copy and build."""
-        for name in self._list_names:
-            items = self._skeleton.payload.getfieldval(name)
-            sample = _sample(items)
-            items[:] = [item if index in sample else item.item_bytes() for index, item in enumerate(items)]
 
-    def all_changes(self) -> Iterator[tuple[Change, _Changed]]:
-        """Yield each change, along with the changed message."""
-        for depth, layer in enumerate((self._message, self._message.payload)):
-            for field in _fields_of(layer):
-                for value in _values_for(field, layer):
-                    with suppress(UnbuildableError):  # such as for a version that doesn't have one of the values
-                        yield Change(assignment(field.name, value)), self._with_own_field(depth, field, value)
-                if field.holds_packets:
-                    yield from self.changes_in_list(field.name)
+def _element(name: str, index: int, message: Packet) -> Any:
+    return message.payload.getfieldval(name)[index]
 
-    def changes_in_list(self, name: str, only: type[Packet] = Packet) -> Iterator[tuple[Change, _Changed]]:
-        """Do the same for the fields of a list's items or blocks, or ``only`` for those of one kind."""
-        elements = self._message.payload.getfieldval(name)
-        for index in _sample(elements):
-            element = elements[index]
-            if not isinstance(element, only):
-                continue
-            key = element.key if isinstance(element, KeyValueOp) else None
-            for field in _fields_of(element):
-                for value in _values_for(field, element):
-                    with suppress(UnbuildableError):
-                        change = Change(assignment(f"{name}[{index}].{field.name}", value), key)
-                        yield change, self._with_element_field(name, index, field, value)
 
-    def _with_own_field(self, depth: int, field: BareField, value: Any) -> _Changed:
-        message = Chitchat(self._original)  # the skeleton won't do, since another version may encode items differently
-        layer = message.payload if depth else message
-        layer.setfieldval(field.name, value)
-        return _Changed(message.build_alone(), message)
-
-    def _with_element_field(self, name: str, index: int, field: BareField, value: Any) -> _Changed:
-        message = self._skeleton.copy()
-        message.payload.getfieldval(name)[index].setfieldval(field.name, value)
-        data = message.build_alone()
-        for list_name in self._list_names:
-            items, originals = message.payload.getfieldval(list_name), self._message.payload.getfieldval(list_name)
-            for position, original in enumerate(originals):
-                if type(items[position]) is bytes:
-                    # We have dissected the original and never edit it, so we can skip the checks that ``copy`` makes.
-                    items[position] = blank(type(original), original.fields.copy())
-            adopt(message.payload, items)
-        return _Changed(data, message)
+def _field_changes(
+    original: Chitchat, find_layer: Callable[[Packet], Packet], field: BareField, prefix: str = ""
+) -> Iterator[_Mutation]:
+    """Yield the changes to one field. ``find_layer`` takes a message, and returns the layer that has the field."""
+    layer = find_layer(original)
+    key = layer.key if isinstance(layer, KeyValueOp) else None
+    for value in _values_for(field, layer):
+        message = Chitchat(original.original)  # dissecting the bytes is faster than copying
+        with suppress(UnbuildableError):  # such as for a version that doesn't have one of the values
+            find_layer(message).setfieldval(field.name, value)
+            yield Change(assignment(prefix + field.name, value), key), message.build_alone(), message
 
 
 def _fields_of(layer: Packet) -> list[BareField]:

@@ -92,25 +92,18 @@ def _stop_group(group: int) -> None:
     _send(-group, signal.SIGKILL)
 
 
-def _await_marked_process(mark: str) -> None:
-    """Wait for a node that the fuzzer may just have been starting. It only has the mark once it runs its command."""
-    deadline = time.monotonic() + CLEANUP_SECONDS
-    while not Family(0, mark).scan() and time.monotonic() < deadline:
-        time.sleep(0.05)
-
-
 def main() -> None:
     """Wait for the fuzzer to die, and then stop the node."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # "killall python" reaches both the fuzzer and this script
     group = 0
-    has_fuzzer_died = True
     for line in sys.stdin.buffer:
         if line == END:
-            has_fuzzer_died = False
             break
         group = int(line)
-    if has_fuzzer_died and not group:
-        _await_marked_process(sys.argv[1])
+    else:  # the fuzzer may have died while it was starting a node, which only has the mark once it runs its command
+        deadline = time.monotonic() + CLEANUP_SECONDS
+        while not group and not Family(0, sys.argv[1]).scan() and time.monotonic() < deadline:
+            time.sleep(0.05)
     family = Family(group, sys.argv[1])
     family.scan()
     if group:  # 0 between two nodes

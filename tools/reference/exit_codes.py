@@ -36,7 +36,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     ("replay",): {
         1: """A capture couldn't be read to the end or only has a part of the gossip, messages from another
             cluster were skipped, the [safety checks](replay.md#what-gets-sent) refused the node or held back a
-            part of a capture, the node stopped answering or restarted, the kernel dropped datagrams, `--verify`
+            part of a capture, the node crashed, hung or restarted, the kernel dropped datagrams, `--verify`
             found that the node is missing data, or a [sweep](replay.md#what-fails-a-sweep) didn't test its keys.""",
     },
     ("fuzz run", "fuzz reproduce", "fuzz minimize", "fuzz corpus", "fuzz generate"): {

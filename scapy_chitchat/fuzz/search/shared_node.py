@@ -14,7 +14,7 @@ from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.net.hosts import has_other_host
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.replay.results.live_test import StoredCase, StoredKey, StoredMember
+from scapy_chitchat.replay.spawned.live_test import StoredCase, StoredKey, StoredMember
 
 MAX_DIGEST_BYTES = 24 * 1024
 """How much of a node's digest the members may fill. chitchat panics if its digest leaves no room for a delta."""
@@ -26,7 +26,7 @@ _MAX_RENAMED = 32 * 1024
 """A longer key or value keeps its member's old name, since a longer name could make it too large for the node."""
 
 
-class Guest(NamedTuple):
+class DistinctMember(NamedTuple):
     """A member of a case, in a state that no earlier case has."""
 
     case: StoredCase
@@ -35,33 +35,30 @@ class Guest(NamedTuple):
     """The other members of the case that its values refer to."""
 
 
-def guests_of(cases: Iterable[StoredCase]) -> list[Guest]:
-    """Return a guest for each state of a member, starting with the cases that have the most keys.
-
-    A sweep begins with changes that leave the keys alone. So if the unchanged message is fatal, the very first guest is
-    the culprit, and no other is seen to survive.
-    """
-    guests: dict[object, Guest] = {}
-    for case in sorted(cases, key=lambda case: -sum(len(member.keys) for member in case.members)):
+def distinct_members(cases: Iterable[StoredCase]) -> list[DistinctMember]:
+    """Return each state of a member once, with the first case that has it."""
+    distinct: dict[object, DistinctMember] = {}
+    for case in cases:
         by_name = {member.id.node_id: member for member in case.members}
         for member in case.members:
-            if member.state not in guests:
+            if member.state not in distinct:
                 names = dict.fromkeys(key.value for key in member.keys if key.value != member.id.node_id)
-                guests[member.state] = Guest(case, member, [by_name[name] for name in names if name in by_name])
-    return list(guests.values())
+                named = [by_name[name] for name in names if name in by_name]
+                distinct[member.state] = DistinctMember(case, member, named)
+    return list(distinct.values())
 
 
-def batches(guests: Iterable[Guest], node: ChitchatId) -> Iterator[list[Guest]]:
-    """Divide the guests among as few nodes as their digests allow."""
-    batch: list[Guest] = []
+def batches(members: Iterable[DistinctMember], node: ChitchatId) -> Iterator[list[DistinctMember]]:
+    """Divide the members among as few nodes as their digests allow."""
+    batch: list[DistinctMember] = []
     shared = SharedNode(node, node.gossip_advertise_addr)
-    for guest in guests:
-        shared.add(guest)
+    for member in members:
+        shared.add(member)
         if batch and shared.digest_bytes > MAX_DIGEST_BYTES:
             yield batch
             batch, shared = [], SharedNode(node, node.gossip_advertise_addr)
-            shared.add(guest)
-        batch.append(guest)
+            shared.add(member)
+        batch.append(member)
     yield batch
 
 
@@ -78,12 +75,12 @@ class SharedNode:
         self._spare_ids: dict[str, Iterator[ChitchatId]] = {}
         """For each name that several members have, the IDs that look like it."""
 
-    def add(self, guest: Guest) -> None:
-        """Add a guest, and those of the members it refers to that aren't there yet."""
-        members = [guest.member]
-        for other in guest.named:
-            # A member that refers back needs a copy of its own, because the guest may get another name.
-            refers_back = any(key.value == guest.member.id.node_id for key in other.keys)
+    def add(self, distinct: DistinctMember) -> None:
+        """Add a member, and those of the members it refers to that aren't there yet."""
+        members = [distinct.member]
+        for other in distinct.named:
+            # A member that refers back needs a copy of its own, because the first one may get another name.
+            refers_back = any(key.value == distinct.member.id.node_id for key in other.keys)
             if refers_back or other.id.node_id not in self._names:
                 members.append(other)
         renamings = [(member.id, self._new_id(member)) for member in members]

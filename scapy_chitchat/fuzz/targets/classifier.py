@@ -92,9 +92,10 @@ class Classifier:
             self._await_panic_text(process)
         log = process.log.text()
         panic = find_panic(log) if has_panicked else None
-        if panic:
-            return _panic(panic, log, answered=answered)
         exit_code = process.exit_code
+        process.is_crash_reported |= panic is not None or exit_code is not None
+        if panic:
+            return panic_failure(panic, log, answered=answered)
         if exit_code is not None:
             return _exit(exit_code, log)
         return self._silence(log)
@@ -113,7 +114,8 @@ class Classifier:
         return replace(SILENCE, symptom=with_reason(SILENCE.symptom, reason), stderr=log)
 
 
-def _panic(panic: Panic, log: str, *, answered: bool) -> Failure:
+def panic_failure(panic: Panic, log: str, *, answered: bool = True) -> Failure:
+    """Return the failure for a panic in ``log``. ``answered``: whether the node has answered a probe since."""
     if not panic.place:
         return replace(PANICKED_BUT_ANSWERS if answered else PANICKED, stderr=log)
     release = vendored_release(panic.path)

@@ -114,6 +114,18 @@ class Comparison:
         return not all(DeletionStatus[key.status].is_collectable for key in removed)
 
 
+def version_conflicts(view: NodeView, sent: CapturedMessage) -> list[KeyValueOp | None]:
+    """Find the changes that a node doesn't have but would ignore as too old. Return what it has with those versions."""
+    conflicts = []
+    for section in _contents_of(sent).sections:
+        member = id_of(section.node)
+        max_version = view.members[member].max_version if member in view.members else 0
+        old = [op for op in keys_of(section.changes) if 0 < op.version <= max_version]
+        by_version = {op.version: op for op in view.keys_of(member).values()} if old else {}
+        conflicts += [by_version.get(op.version) for op in old if by_version.get(op.version) != op]
+    return conflicts
+
+
 class _Contents(NamedTuple):
     """What a node could find in a message."""
 

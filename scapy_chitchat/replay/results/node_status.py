@@ -32,6 +32,8 @@ class NodeStatus:
     """The cluster IDs that the node rejected when we checked which cluster it is in."""
     ignored_cluster_check: bool
     """True if the node didn't answer that check at all."""
+    log_hint: str = "check its log"
+    """If we have started the node, this quotes the end of its log instead."""
 
 
 def query_node(guard: ClusterGuard, tally: Tally) -> NodeStatus:

@@ -14,7 +14,7 @@ The same goes for a path that has repeated or reordered an answer, since a messa
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.origins.frame_names import FrameNames, file_of
@@ -30,7 +30,6 @@ from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan, comment_for
 from scapy_chitchat.replay.results.changes import Changes, Comparison
-from scapy_chitchat.replay.results.stops import Cause
 from scapy_chitchat.wire.encoding.headers import ANSWERED_BY, type_of, version_of
 
 _NOT_PROBED = "the node can no longer be probed"
@@ -81,6 +80,24 @@ class MessageOutcome:
         """The node's answer to the message as a record, or None."""
         # An answer may have thousands of keys, so it's only decoded on demand.
         return self.captured_answer.message if self.captured_answer else None
+
+
+class Cause(NamedTuple):
+    """Why a node has stopped."""
+
+    text: str
+    """Its panic, its exit status, or what it no longer does."""
+    place: str = ""
+    """The line of source code at which it panicked. Panics with the same place are one bug, whatever they quote."""
+    is_of_crate: bool = False
+    """Whether this is a known bug in chitchat itself."""
+    is_known: bool = False
+    """Whether the user has accepted it with ``--known``."""
+
+    @property
+    def bug(self) -> str:
+        """A value that is equal for stops in which the node has failed in the same way."""
+        return self.place or self.text
 
 
 class StoppedEarlierError(ReplayStoppedError):

@@ -26,7 +26,7 @@ from scapy_chitchat.replay.safety.gate import (
 from scapy_chitchat.replay.safety.held_back import GUARD_REASONS, NOT_ITS_CLUSTER
 from scapy_chitchat.replay.selection import ECHO, INVALID, TRUNCATED, Selector
 from scapy_chitchat.replay.tally import REFUSED, Tally
-from scapy_chitchat.util.text import counted, one_line, printable
+from scapy_chitchat.util.text import counted, printable
 from scapy_chitchat.wire.protocol import NEWEST_RELEASE
 
 _MAX_EXAMPLE_LENGTH = 100
@@ -199,11 +199,6 @@ def undeliverable_warnings(old_macs: int, on_loopback: int) -> Iterator[str]:
         )
 
 
-def early_panic_warning(panic: str) -> str:
-    """Return the warning about a panic that a node has logged while it was starting."""
-    return f"a task of the node panicked before the first message, so it wasn't tested: {one_line(panic)}"
-
-
 def pause_warning(seconds: float, advice: str) -> str:
     """Return the warning that announces a long pause, so that the replay doesn't appear to hang."""
     return f"the next message is due in {timedelta(seconds=round(min(seconds, _MAX_PAUSE_SECONDS)))}; {advice}"
@@ -307,7 +302,7 @@ def _health_failure(tally: Tally, node: NodeStatus) -> str | None:
         problem = "was down for part of the replay"
     else:
         return None
-    return f"the node at {node.address} {problem}: check its log"
+    return f"the node at {node.address} {problem}: {node.log_hint}"
 
 
 def _last_answer_hint(messages: MessageStream) -> str:

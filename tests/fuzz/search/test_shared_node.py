@@ -4,10 +4,10 @@
 import random
 
 from scapy_chitchat import decode
-from scapy_chitchat.fuzz.search.shared_node import MAX_DIGEST_BYTES, SharedNode, batches, guests_of
+from scapy_chitchat.fuzz.search.shared_node import MAX_DIGEST_BYTES, SharedNode, batches, distinct_members
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import keys_of
-from scapy_chitchat.replay.results.live_test import StoredCase, StoredKey, StoredMember
+from scapy_chitchat.replay.spawned.live_test import StoredCase, StoredKey, StoredMember
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 NODE = ChitchatId("dut", 1, "127.0.0.1:7280")
@@ -19,15 +19,15 @@ def member(name, **keys):
     return StoredMember(ChitchatId(name, 1, "127.0.0.1:7281"), tuple(stored))
 
 
-def shared_node(guests):
+def shared_node(members):
     shared = SharedNode(NODE, OWN_ADDRESS)
-    for guest in guests:
-        shared.add(guest)
+    for distinct in members:
+        shared.add(distinct)
     return shared
 
 
 def keys_by_name(*cases):
-    shared = shared_node(guests_of(StoredCase(members=list(members)) for members in cases))
+    shared = shared_node(distinct_members(StoredCase(members=list(members)) for members in cases))
     return {update.member.node_id: {op.key: op.value for op in update.ops} for update in shared.updates}
 
 
@@ -37,7 +37,7 @@ def test_unchanged_member_is_only_added_once():
 
 
 def test_renamed_member_still_refers_to_itself():
-    renamed = keys_by_name([member("dave", a="")], [member("dave", a="dave", b='{"id":"dave"}', c="127.0.0.1:7281")])
+    renamed = keys_by_name([member("dave", a="dave", b='{"id":"dave"}', c="127.0.0.1:7281")], [member("dave", a="")])
     assert renamed["dave"] == {"a": "dave", "b": '{"id":"dave"}', "c": OWN_ADDRESS}
     renamed = keys_by_name([member("dave", a="", b="")], [member("dave", a="dave", b='{"id":"dave"}')])
     assert renamed["dave-2"] == {"a": "dave-2", "b": '{"id":"dave-2"}'}
@@ -65,7 +65,7 @@ def test_every_key_of_random_cases_arrives_within_the_size_limits():
         keys = {f"k{key}": generator.randbytes(generator.choice([1, 30_000])).hex() for key in range(number % 4)}
         cases.append(StoredCase(members=[member(generator.choice(["a", "b" * 5000]), n=str(number), **keys)]))
     arrived = []
-    for batch in batches(guests_of(cases), NODE):
+    for batch in batches(distinct_members(cases), NODE):
         shared = shared_node(batch)
         assert shared.digest_bytes <= MAX_DIGEST_BYTES
         assert max(map(len, shared.messages())) <= MAX_DATAGRAM

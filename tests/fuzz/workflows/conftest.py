@@ -5,7 +5,7 @@ import pytest
 from scapy.utils import wrpcapng
 
 from scapy_chitchat.fuzz.workflows.spawned import SpawnedTarget
-from scapy_chitchat.replay.results.live_test import Progress
+from scapy_chitchat.replay.spawned.live_test import Progress
 
 
 @pytest.fixture
@@ -20,8 +20,9 @@ def saved(tmp_path):
 
 
 @pytest.fixture
-def no_live_test(monkeypatch):
-    """Skips the live test, which takes seconds. test_live_test.py covers it."""
+def no_closing_check(monkeypatch):
+    """Skips the last round and the live test, which take seconds. They have test files of their own."""
+    monkeypatch.setattr(SpawnedTarget, "await_round", lambda *_: None)
     monkeypatch.setattr(
         SpawnedTarget, "run_live_test", lambda _, test, __: setattr(test, "progress", Progress.FINISHED)
     )

@@ -10,7 +10,7 @@ import threading
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, decode, probe, replay_captures
+from scapy_chitchat import Chitchat, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp, decode, probe, replay_captures
 from scapy_chitchat.fuzz import mutations
 from scapy_chitchat.fuzz.search.live_test_runner import LiveTestRunner
 from scapy_chitchat.testing.node import NodeUnderTest
@@ -84,7 +84,7 @@ def test_summary_counts_the_members_that_the_node_itself_saw_live_and_leave(obse
     node = observed_node(f"print(*before.keys() - live.keys(), file=open({str(log)!r}, 'a'), flush=True)")
     capture = saved([introduces({"rank": rank}, others=["erin"]) for rank in "1233"])
     result = run("replay", "--each", "--fresh", "--cluster-id", "demo", "--spawn", node, capture)
-    assert "survived    3 members that became live and left" in result.stderr
+    assert "survived    3 members that became live and went silent" in result.stderr
     assert (result.returncode, len(result.stdout.splitlines())) == (0, 4)
     assert sorted(log.read_text().split()) == ["dave", "dave-2", "dave-3"]
 
@@ -130,7 +130,7 @@ def test_sweep_of_a_correct_application_passes_with_the_crates_bugs_accepted(pee
     [
         ("weight", "'NaN'", "once its member was live"),
         ("backup", "'router-1'", "once its member was live"),
-        ("rack", "", "around the time its member left"),
+        ("rack", "", "after its member went silent"),
     ],
 )
 def test_sweep_of_a_captured_message_names_the_case(peer, saved, bug, label, step):
@@ -154,7 +154,31 @@ def test_handwritten_packets_get_the_same_test(job_runner):
 
 def test_message_that_is_fatal_without_any_change_is_not_just_blamed_on_a_mutation(job_runner, saved):
     _, code, errors = replay(job_runner, saved(picked(introduces({"zone": "a"}), VALUES)[:4]), cluster_id="jobs")
-    assert errors[1] == "no case was seen to survive, so your message may stop the node even without that change"
+    assert errors[1].startswith("your message may crash the node without any change")
+    assert code == 1
+
+
+def test_harmless_change_is_not_blamed_for_another_member_of_the_message(job_runner, saved):
+    packet = introduces({"role": "a", "zone": "b"}, others=["erin"])
+    packet.delta += [NodeOp(**DAVE | {"node_id": "erin"}), KeyValueOp(key="zone", value="c", version=1)]  # no role
+    _, _, errors = replay(job_runner, saved(picked(packet, r"delta\[2\]\.value ")[:4]), cluster_id="jobs")
+    assert errors[1].startswith("your message may crash the node without any change")
+
+
+def test_node_that_fails_by_itself_gets_no_frame_blamed(job_runner, saved, tmp_path):
+    node = script(tmp_path, '(sleep 1; echo "panicked at src/db.rs:1:1:"; echo timeout) &\nexec "$@"') + job_runner
+    _, code, errors = replay(node, saved([ROLE]), "--fresh", cluster_id="jobs")
+    assert (code, errors) == (1, ["the node fails by itself, without any message: panicked: timeout (src/db.rs:1)"])
+
+
+def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_runner, saved, tmp_path):
+    """On a shared node, adam comes first, and divides by zero. dave has no role, which is known."""
+    adam = introduces({"role": "a", "slots": "0"})
+    adam.digest[0].node_id = adam.delta[0].node_id = "adam"
+    (tmp_path / "known").write_text("src/bin/job-runner.rs:104\n")
+    capture = saved([introduces({"a": "", "b": ""}), adam])
+    _, code, errors = replay(job_runner, capture, "--fresh", "--known", tmp_path / "known", cluster_id="jobs")
+    assert errors[1].startswith("frame 2 stopped the node once its member was live: panicked: attempt to divide")
     assert code == 1
 
 
@@ -162,7 +186,7 @@ def test_message_that_is_fatal_without_any_change_is_not_just_blamed_on_a_mutati
 def test_failure_that_takes_two_members_is_not_blamed_on_one(observed_node, saved):
     node = observed_node("len(live) > 1 and fail()")
     _, code, errors = replay(node, saved([introduces({"rank": rank}) for rank in "12"]), "--fresh")
-    assert errors[0].startswith("the cases' members together stopped the node once they were live")
+    assert errors[0].startswith("the node stopped during the live test, but no single case")
     assert code == 1
 
 
@@ -170,7 +194,7 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
     (tmp_path / "known").write_text("src/bin/job-runner.rs:*\n")
     cases = picked(introduces({"zone": "a"}), VALUES)
     _, code, errors = replay(job_runner, saved(cases[:2]), "--known", tmp_path / "known", cluster_id="jobs")
-    assert errors[-1].startswith("that cause ended the live test")
+    assert errors[-1].startswith("a known cause ended the live test")
     assert code == 1
     _, code, (warning,) = replay(job_runner, saved(cases[:1]), "--known", tmp_path / "known", cluster_id="jobs")
     assert warning.startswith("known: frame 1 stopped the node once its member was live")
@@ -180,7 +204,7 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
 def test_members_that_the_node_does_not_take_fail_the_test(peer, saved, monkeypatch):
     monkeypatch.setattr("scapy_chitchat.fuzz.targets.target.Target.play", lambda *_: None)
     _, code, errors = replay(plain_node(peer), saved([ROLE]), "--fresh")
-    assert errors == ["the node ignored the keys or the heartbeats of 1 member in the live test: check its log"]
+    assert errors == ["the node ignored the keys or the heartbeats of 1 member in the live test"]
     assert code == 1
 
 

@@ -30,7 +30,7 @@ from tests.support.spawning import (
 from tests.support.systems import needs_linux
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.usefixtures("private_network", "no_live_test"), needs_linux("/proc")]
+pytestmark = [pytest.mark.usefixtures("private_network", "no_closing_check"), needs_linux("/proc")]
 
 
 @pytest.fixture
@@ -189,10 +189,13 @@ def test_fill_gaps_is_refused_for_mutations(node_command, saved):
     assert "cannot be used with mutations" in errors[0]
 
 
-def test_panic_during_the_start_is_mentioned(node_command, saved, tmp_path):
-    panics = script(tmp_path, 'echo "panicked at src/watcher.rs:3:1:"; echo boom\nexec "$@"')
-    _, _, (warning,) = replay(panics + node_command, saved([sets()]))
-    assert "so it wasn't tested: boom (src/watcher.rs:3" in warning
+def test_panic_during_the_start_fails_the_replay_unless_it_is_known(node_command, saved, tmp_path):
+    node = script(tmp_path, 'echo "panicked at src/watcher.rs:3:1:"; echo boom\nexec "$@"') + node_command
+    line = "while the node was starting: panicked: boom (src/watcher.rs:3)"
+    capture = saved([sets(), sets()])
+    assert replay(node, capture, "--fresh")[1:] == (1, [line])
+    (tmp_path / "known").write_text("src/watcher.rs:3\n")
+    assert replay(node, capture, "--known", tmp_path / "known")[1:] == (0, [f"known: {line}"])
 
 
 # --- comments ---
@@ -255,7 +258,7 @@ def test_peers_are_checked_after_each_start(node_command, saved, monkeypatch):
 def test_peer_that_a_node_gains_after_its_start_ends_the_replay(node_command, saved, monkeypatch):
     verdicts = iter(["", "the first node now has a remote peer"])
     monkeypatch.setattr("scapy_chitchat.replay.safety.node_checks.why_node_is_unsafe", lambda *_: next(verdicts))
-    monkeypatch.setattr("scapy_chitchat.replay.results.restarts.addresses_elsewhere", lambda _: {"remote"})
+    monkeypatch.setattr("scapy_chitchat.replay.spawned.restarts.addresses_elsewhere", lambda _: {"remote"})
     rows, code, errors = replay(node_command, saved([sets()]))
     assert (len(rows), code, errors) == (1, 1, ["the first node now has a remote peer"])
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that ``replay --spawn`` keeps a case on one node, misses no crash, and only blames a message on evidence."""
 
+import os
 import random
 import signal
 import subprocess
@@ -20,7 +21,7 @@ from tests.support.spawning import NO_ROUNDS, introduces, is_running, outcomes_i
 from tests.support.systems import needs_linux
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.usefixtures("private_network", "no_live_test"), needs_linux("/proc")]
+pytestmark = [pytest.mark.usefixtures("private_network", "no_closing_check"), needs_linux("/proc")]
 
 ROLE = {"role": "a"}
 FRESH, SHARED = "stored", "answered"
@@ -58,15 +59,42 @@ def corpus(tmp_path):
 
 
 def test_each_file_of_a_corpus_is_one_case_even_if_they_are_joined(node, corpus, saved):
-    rows, _, warnings = replay(node, corpus[1], "--fresh", "--as-given", corpus[0])
+    rows, _, warnings = replay(node, corpus[1], "--fresh", corpus[0])
     assert (outcomes_in(rows), warnings) == ([FRESH, SHARED] * 2, [])
     rows, _, warnings = replay(node, saved([*rdpcap(str(corpus[0])), *rdpcap(str(corpus[1]))]), "--fresh")
     assert (outcomes_in(rows), warnings) == ([FRESH, SHARED] * 2, [])
 
 
-def test_cases_that_alternate_get_a_warning_in_python_too(node, corpus):
+def test_python_reads_the_files_of_a_corpus_one_after_the_other(node, corpus):
+    with NodeUnderTest(node, cluster_id="demo") as started:
+        result = replay_captures(corpus, started, each=True, fresh=True)
+    assert [outcome.outcome for outcome in result.outcomes] == [FRESH, SHARED] * 2
+
+
+def test_cases_that_alternate_get_a_warning_in_python_too(node):
+    packets = with_comments("a message=1/2", "b message=1/2", "a message=2/2")
     with NodeUnderTest(node, cluster_id="demo") as started, pytest.warns(UserWarning, match="alternate with others"):
-        replay_captures(corpus, started, each=True, fresh=True)
+        replay_captures(packets, started, each=True, fresh=True)
+
+
+def test_two_sweeps_without_labels_stay_apart_although_they_have_the_same_times(node, saved):
+    sweeps = [picked(introduces({key: "x"}), r"delta\[1\]\.value ")[:3] for key in "ab"]
+    merged = [case for pair in zip(*sweeps, strict=True) for case in pair]
+    rows, _, warnings = replay(node, saved(merged, wrpcap))
+    assert ([row["keys"][0]["key"] for row in rows if row["keys"]], warnings) == (["a", "b"] * 3, [])
+
+
+def test_reused_version_stays_on_its_node_and_gets_one_warning(node, saved):
+    rows, code, (warning,) = replay(node, saved([introduces({"role": role}) for role in "aabc"]))
+    assert (outcomes_in(rows), code) == ([FRESH, SHARED, SHARED, SHARED], 0)
+    assert "frame 3" in warning
+    assert "--fresh" in warning
+
+
+def test_late_copy_of_an_overwritten_value_is_ordinary_gossip(node, saved):
+    newer = introduces({"role": "b"})
+    newer.delta[1].version = 2
+    assert replay(node, saved([newer, introduces(ROLE)]))[1:] == (0, [])
 
 
 def test_cases_without_their_comments_get_a_warning(node, corpus, saved):
@@ -191,3 +219,17 @@ def test_ctrl_c_does_not_hide_a_panic_in_a_plain_replay(node, saved, tmp_path):
         wait_until((tmp_path / "done").exists)
         process.send_signal(signal.SIGINT)
         assert "the node stopped: panicked: boom" in process.communicate()[1]
+
+
+def test_summary_quotes_the_end_of_a_log_that_only_we_can_see(node, saved, tmp_path):
+    pid = tmp_path / "pid"
+    logs = script(tmp_path, 'echo $$ >pid; seq 5; printf "disk \\033[2J full\\n"\nexec "$@" >/dev/null')
+
+    def packets():
+        yield introduces(ROLE)
+        yield introduces(ROLE)
+        os.kill(int(pid.read_text()), signal.SIGSTOP)
+
+    with NodeUnderTest(logs + node, cluster_id="demo") as started:
+        result = replay_captures(packets(), started, cluster_id="demo", verify=False)
+    assert r"stopped answering during the replay: its log ends with: 4\n5\ndisk \x1b[2J full" in result.failures[0]

@@ -11,7 +11,7 @@ from tests.support.commands import run
 from tests.support.spawning import DAVE, framed, introduces, outcomes_in, picked, plain_node, replay, script
 from tests.support.systems import needs_linux
 
-pytestmark = [pytest.mark.usefixtures("private_network", "no_live_test"), needs_linux("/proc")]
+pytestmark = [pytest.mark.usefixtures("private_network", "no_closing_check"), needs_linux("/proc")]
 
 ROLE = introduces({"role": "worker"})
 ADDRESS = introduces({"api_addr": "127.0.0.1:7281"})
@@ -28,7 +28,7 @@ def job_runner(peer):
 
 def test_summary_has_one_line_per_cause_and_sets_the_crates_bug_apart(job_runner, saved):
     cases = picked(ADDRESS, r"delta\[1\]\.value ")[:3] + picked(ADDRESS, CRATE_BUG)
-    _, code, (crate, own, total) = replay(job_runner, saved(cases), cluster_id="jobs")
+    _, code, (crate, own, total, _) = replay(job_runner, saved(cases), cluster_id="jobs")
     assert crate.startswith("a bug in chitchat itself, which --known crate accepts: frame 4: panicked")
     assert own.startswith("frame 1 and 2 more: panicked: invalid api_addr")
     assert (code, total) == (1, "4 messages stopped the node")
@@ -78,6 +78,33 @@ def test_verdict_waits_for_a_thread_that_is_still_working_on_the_message(job_run
     assert outcomes_in(rows) == ["stored", "stopped", "stored"]
 
 
+@pytest.mark.parametrize(("known", "code"), [("src/bin/job-runner.rs:79", 1), ("src/*", 0)])
+def test_known_panic_does_not_hide_another_one_in_the_same_log(job_runner, saved, tmp_path, known, code):
+    appends = """while read -r line; do case $line in
+        *ERROR*) printf '%s\\npanicked at src/a.rs:1:1:\\nsecond\\n' "$line";; esac; done"""
+    node = script(tmp_path, f'"$@" 2>&1 | {appends}') + job_runner
+    (tmp_path / "known").write_text(known)
+    result = replay(node, saved([introduces({"api_addr": "?"})]), "--known", tmp_path / "known", cluster_id="jobs")
+    assert (result.code, "src/a.rs:1" in result.rows[0]["cause"]) == (code, bool(code))
+
+
+# --- the control ---
+
+
+def test_sweep_of_a_fatal_message_says_so_once_and_is_abandoned(job_runner, saved):
+    cases = list(mutations(introduces({"api_addr": "?"})))
+    rows, code, errors = replay(job_runner, saved(cases), cluster_id="jobs")
+    assert rows[-1]["comment"].startswith("digest[0].max_version = ")
+    assert sum("without any change" in error for error in errors) == 1
+    assert code == 1
+
+
+def test_message_is_not_doubted_once_a_node_has_stored_its_keys(job_runner, saved):
+    cases = picked(ADDRESS, r"digest\[0\]\.heartbeat ")[:1] + picked(ADDRESS, r"delta\[1\]\.value = '' ")
+    _, _, errors = replay(job_runner, saved(cases), cluster_id="jobs")
+    assert errors[1:] == ["1 message stopped the node"]
+
+
 # --- evidence ---
 
 IGNORED = {"gap": introduces({"role": "a"}, after=17), "Ack": framed(ChitchatAck(delta=ROLE.delta))}
@@ -118,6 +145,12 @@ def test_known_cause_that_stops_every_mutation_is_no_evidence(peer, saved):
 
 def test_sweep_that_mutates_no_key_can_pass(peer, saved):
     assert replay(plain_node(peer), saved(picked(IGNORED["gap"], r"digest\[0\]\.heartbeat ")))[1:] == (0, [])
+
+
+def test_key_that_has_only_had_one_value_is_just_a_warning_without_labels(peer, saved):
+    cases = picked(ROLE, r"delta\[0\]\.from_version_excluded ")
+    _, code, (warning,) = replay(plain_node(peer), saved(cases, wrpcap))
+    assert (code, warning[:27]) == (0, "the sweep didn't test 1 key")
 
 
 def test_limit_turns_untested_keys_into_a_warning(peer, saved):

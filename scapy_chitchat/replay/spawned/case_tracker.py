@@ -43,9 +43,7 @@ class CaseTracker:
         """Return the reasons why a fresh node for each case may have meant several."""
         warnings = []
         if self._has_alternating_cases:
-            warnings.append(
-                f"{_SPLIT}, because they alternate with others: add --as-given, or join files with mergecap -a"
-            )
+            warnings.append(f"{_SPLIT}, because they alternate with others: join files with mergecap -a")
         if self._without_comments > 1:
             warnings.append(
                 f"{_SPLIT}, because they have lost the comments that name their case: use the original pcapng file"

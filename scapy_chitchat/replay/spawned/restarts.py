@@ -3,7 +3,7 @@
 
 The node is restarted after it has stopped, and before each mutation. Mutations share their members and versions, so on
 a shared node, the first one would make the node ignore the others. With ``fresh``, it is restarted before every case.
-This module decides when to restart it, and hands what each node did to stops.py, key_evidence.py and live_test.py.
+This module decides when to restart it, and hands what each node did to stops.py, mutated_keys.py and live_test.py.
 """
 
 import time
@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.generated_cases import is_mutation
+from scapy_chitchat.capture.mutation_labels import UNSTORED_CHANGE, is_label
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.node.probing.probe import ProbeError
 from scapy_chitchat.node.probing.view import NodeGoneError
@@ -19,14 +20,14 @@ from scapy_chitchat.replay.channels.markers import MarkedChannel
 from scapy_chitchat.replay.errors import ReplayStoppedError
 from scapy_chitchat.replay.messages import Outgoing, ReplayPlan
 from scapy_chitchat.replay.pace import BitRate
-from scapy_chitchat.replay.results.case_tracker import CaseTracker
-from scapy_chitchat.replay.results.changes import Changes
-from scapy_chitchat.replay.results.key_evidence import KeyEvidence
-from scapy_chitchat.replay.results.live_test import LiveTest, StoredCase
-from scapy_chitchat.replay.results.outcomes import MessageOutcome, OutcomeChannel, StoppedEarlierError
-from scapy_chitchat.replay.results.spawned_node import SpawnedNode
-from scapy_chitchat.replay.results.stops import Cause, Stops
+from scapy_chitchat.replay.results.changes import Changes, version_conflicts
+from scapy_chitchat.replay.results.outcomes import Cause, MessageOutcome, OutcomeChannel, StoppedEarlierError
 from scapy_chitchat.replay.safety.gate import addresses_elsewhere
+from scapy_chitchat.replay.spawned.case_tracker import CaseTracker
+from scapy_chitchat.replay.spawned.live_test import LiveTest, StoredCase
+from scapy_chitchat.replay.spawned.mutated_keys import MutatedKeys
+from scapy_chitchat.replay.spawned.node import SpawnedNode
+from scapy_chitchat.replay.spawned.stops import Stop
 from scapy_chitchat.util.text import one_line
 
 _MAY_BE_EARLIER = "an earlier message may have caused it; add --fresh to give each case its own node"
@@ -47,12 +48,13 @@ class RestartingChannel(OutcomeChannel):
     ) -> None:
         super().__init__(channel, guard, plan, report)
         self.spawned = spawned
-        self.stops = Stops()
-        self.keys = KeyEvidence()
-        self.live_test = LiveTest()
+        self.keys = MutatedKeys()
+        self.live_test = LiveTest(spawned.stops)
         self.has_lost_messages = False
         """True once a node that had received some of the messages has been replaced."""
         self.last_mutation: Datagram | None = None
+        self.first_reused_version: int | None = None
+        """The first frame that has given a version other contents than an earlier case on the same node did."""
         self._is_sending_mutation = False
         self._fresh = fresh
         self._cases = CaseTracker()
@@ -76,7 +78,7 @@ class RestartingChannel(OutcomeChannel):
 
     def send(self, message: Outgoing) -> None:
         """Send a message, and report its outcome. Raises ReplayStoppedError if the node can't be restarted."""
-        self._is_sending_mutation = is_mutation(message.datagram, self.last_mutation)
+        self._is_sending_mutation = self._is_mutation(message)
         if self._is_sending_mutation:
             if self._plan.rewriting.fill_gaps:
                 raise ReplayStoppedError(
@@ -95,11 +97,18 @@ class RestartingChannel(OutcomeChannel):
         self._has_other_cases |= begins_case and not self.spawned.is_fresh
         if needs_fresh_node:
             self.case = StoredCase()
-        try:
-            super().send(message)
-        except StoppedEarlierError:
-            self._recover()
-            super().send(message)
+        while True:
+            try:
+                return super().send(message)
+            except StoppedEarlierError:
+                self._recover()  # this raises if it happens again
+
+    def _is_mutation(self, message: Outgoing) -> bool:
+        last = self.last_mutation
+        # Without labels, a frame with the last mutation's time either follows it up, or comes from another sweep.
+        is_ambiguous = last and last.nanoseconds == message.datagram.nanoseconds and not is_label(last.comment)
+        is_from_other_sweep = is_ambiguous and version_conflicts(self._view, self._as_sent(message))
+        return is_mutation(message.datagram, None if is_from_other_sweep else last)
 
     def _prepare_view(self, sent: CapturedMessage) -> None:
         super()._prepare_view(sent)
@@ -111,7 +120,9 @@ class RestartingChannel(OutcomeChannel):
 
     def _conclude(self, sent: CapturedMessage, changes: Changes, cause: Cause | None = None) -> None:
         if cause:
-            self.stops.add(sent.frame, cause, may_be_earlier=self._has_other_cases)
+            self.spawned.stops.add_for_message(sent.frame, cause, may_be_earlier=self._has_other_cases)
+        elif self._has_other_cases and self.first_reused_version is None and any(version_conflicts(self._view, sent)):
+            self.first_reused_version = sent.frame
         if self._is_sending_mutation:
             self.keys.add(sent.message, self._comment, changes, cause)
         if self.case:
@@ -164,13 +175,16 @@ class RestartingChannel(OutcomeChannel):
             incomplete = incomplete or _MAY_BE_EARLIER
         self._conclude(sent, Changes(incomplete=incomplete), cause)
         self._restart()
+        control = self.keys.fatal_control
+        if control and control.bug == cause.bug and not cause.is_known and UNSTORED_CHANGE.match(self._comment):
+            raise ReplayStoppedError("the sweep was abandoned, because even a change that no node stores is fatal")
 
     def _recover(self) -> None:
         """Restart a node that has stopped between two messages. Raises ReplayStoppedError if it had just started."""
         if self.spawned.is_fresh:
             raise self._failed_start()
         when = f"some time after frame {self._previous.frame}" if self._previous else "before the replay"
-        self.stops.add_between_messages(when, self._cause())
+        self.spawned.stops.add(Stop(f"the node stopped {when}", self._cause()))
         self._restart()
 
     def _restart(self) -> None:

@@ -1,18 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a replay needs from a node whose process we own. The fuzzer's runner, outside the core, implements it."""
 
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.replay.results.live_test import LiveTest
-from scapy_chitchat.replay.results.stops import Cause
+from scapy_chitchat.replay.results.outcomes import Cause
+from scapy_chitchat.replay.spawned.live_test import LiveTest
+from scapy_chitchat.replay.spawned.stops import Stops
 
 
-class Supervision(NamedTuple):
-    """How the replay stays in charge of a node during the live test. The functions raise ReplayStoppedError."""
+class ReplayControls(NamedTuple):
+    """The replay's limits and safety checks, which also apply to the live test. They raise ReplayStoppedError."""
 
     cluster_id: str
     seconds: float
@@ -24,39 +24,38 @@ class Supervision(NamedTuple):
     show_progress: Callable[[str], None]
 
 
-class SpawnedNode(ABC):
+class SpawnedNode(Protocol):
     """A running node that we can restart, and whose log we can read."""
 
-    def __init__(self, address: Address, cluster_id: str | None, is_fresh: bool) -> None:
-        """``cluster_id``: None if it's unknown. ``is_fresh``: whether the node has yet to get its first message."""
-        self.address = address
-        self.cluster_id = cluster_id
-        self.is_fresh = is_fresh
+    address: Address
+    cluster_id: str | None
+    """None if it's unknown."""
+    is_fresh: bool
+    """Whether the node has yet to get its first message."""
+    has_missed_round: bool
+    """True if ``await_round`` has given up without seeing a round."""
+    stops: Stops
 
-    @abstractmethod
     def restart(self) -> None:
         """Replace the process, and wait until the new one answers. Raises ReplayStoppedError."""
 
-    @abstractmethod
     def send(self, messages: Iterable[bytes]) -> None:
         """Send messages that have already been checked, and wait until the node has read them."""
 
-    @abstractmethod
     def await_idle(self) -> None:
         """Wait until the node has finished reacting to a message, or has crashed."""
 
-    @abstractmethod
+    def await_round(self, cluster_id: str) -> Cause | None:
+        """Wait until the node has had a gossip round, and has reacted to it. If it stops, return why."""
+
     def has_crashed(self) -> bool:
         """Return True if the process has exited or logged a panic."""
 
-    @abstractmethod
     def cause(self, comment: str = "") -> Cause | None:
         """Return why the process has stopped, or None if it still works. ``comment``: that of its last message."""
 
-    @abstractmethod
-    def early_panic(self) -> str:
-        """Return a panic that a process has logged while it was starting, or an empty string."""
+    def quote_log(self) -> str:
+        """Return a clause with the last lines of the log, which the user has no other way to see."""
 
-    @abstractmethod
-    def run_live_test(self, test: LiveTest, supervision: Supervision) -> None:
-        """Let the stored members become live and leave, and record the result in ``test``."""
+    def run_live_test(self, test: LiveTest, controls: ReplayControls) -> None:
+        """Let the stored members become live and go silent, and record the result in ``test``."""
