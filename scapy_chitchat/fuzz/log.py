@@ -120,10 +120,11 @@ def find_panic(log: str) -> Panic | None:
     return Panic(fields.get("file") or "", int(fields.get("line") or 0), first_line)
 
 
-def all_panics(log: str) -> list[Panic]:
-    """Return the panics in a log. The same one may appear more than once."""
-    excerpts = (log[line.start() : line.end() + 2 * MAX_LINE] for line in _LINE_WITH_PANIC.finditer(log))
-    return [panic for excerpt in excerpts if (panic := find_panic(excerpt))]
+def panics_by_place(log: str) -> dict[str, Panic]:
+    """Return the last panic that a log has for each place."""
+    lines = log.splitlines(keepends=True)
+    panics = (find_panic("".join(lines[index : index + 4])) for index in range(len(lines)))  # no format needs more
+    return {panic.place: panic for panic in panics if panic}
 
 
 _FRAME = re.compile(r"^\s+at (?P<file>.+?\.rs):(?P<line>\d+)", re.MULTILINE)

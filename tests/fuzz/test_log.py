@@ -6,7 +6,17 @@ from contextlib import closing
 
 import pytest
 
-from scapy_chitchat.fuzz.log import CHUNK, MAX_LOG, NodeLog, caller_in, crash_reason, excerpt, find_panic, last_words
+from scapy_chitchat.fuzz.log import (
+    CHUNK,
+    MAX_LOG,
+    NodeLog,
+    caller_in,
+    crash_reason,
+    excerpt,
+    find_panic,
+    last_words,
+    panics_by_place,
+)
 from tests.support.systems import needs_spawn
 
 TRACING_FIELDS = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.location": "src/a.rs:27:9"}
@@ -216,3 +226,11 @@ def test_last_words_joins_an_error_and_its_cause_into_one_line():
 
 def test_last_words_includes_the_message_of_a_panic():
     assert "no node.toml" in last_words("panicked at src/main.rs:1:1:\nno node.toml\nnote: run with `RUST_BACKTRACE=1`")
+
+
+def test_panics_by_place_has_each_whole_panic_once_however_long_the_backtraces_are():
+    for length in range(700, 900):
+        backtrace = f"   1: core::panicking::panic_fmt\n   2: {'f' * length}\n"
+        log = "".join(f"thread 'a' panicked at src/a.rs:{line}:5:\nboom\n{backtrace}" for line in (106, 106, 207))
+        found = {place: panic.text for place, panic in panics_by_place(log).items()}
+        assert found == {"src/a.rs:106": "boom", "src/a.rs:207": "boom"}

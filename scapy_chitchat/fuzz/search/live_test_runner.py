@@ -41,7 +41,7 @@ _LISTENER_WAIT = 0.05
 _REACTION = QUICK_WAIT_AFTER_DEATH
 """Seconds for the application to react once chitchat has noticed a change. This allows for a timer of one second."""
 
-_UNEXPLAINED = "the node stopped during the live test, but no single case was seen to cause that"
+_UNEXPLAINED = "the node stopped during the live test, and no single case was confirmed as the cause"
 
 
 class _NoRoundError(Exception):
@@ -143,7 +143,7 @@ class LiveTestRunner:
             self._wait(final_age - self._target.age)
         except _NodeFailedError as error:
             own_cause = self._explain(error.failure, "")
-            self._test.record(Stop("the node fails by itself, without any message", own_cause))
+            self._test.record(Stop("the node also fails when it's left alone", own_cause))
             return own_cause.bug == cause.bug
         return False
 

@@ -93,7 +93,7 @@ class Classifier:
         log = process.log.text()
         panic = find_panic(log) if has_panicked else None
         exit_code = process.exit_code
-        process.is_crash_reported |= panic is not None or exit_code is not None
+        process.is_crash_reported = panic is not None or exit_code is not None
         if panic:
             return panic_failure(panic, log, answered=answered)
         if exit_code is not None:

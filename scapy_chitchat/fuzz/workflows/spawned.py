@@ -10,7 +10,7 @@ from scapy_chitchat.capture.mutation_labels import key_in
 from scapy_chitchat.fuzz.failures.crate_bugs import TOO_LARGE, is_of_crate
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.known import Known, accepts_failure
-from scapy_chitchat.fuzz.log import MAX_LINE, all_panics, find_panic
+from scapy_chitchat.fuzz.log import MAX_LINE, find_panic, panics_by_place
 from scapy_chitchat.fuzz.process import TargetDownError, Watchdog
 from scapy_chitchat.fuzz.search.live_test_runner import LiveTestRunner
 from scapy_chitchat.fuzz.strategies.deviations import Deviation
@@ -101,7 +101,8 @@ class SpawnedTarget(SpawnedNode):
 
     def _failure_in_round(self) -> Failure | None:
         target, prober = self._target, self._target.prober
-        prober.learn_receiver(is_spawned=False)  # it may not have told us its ID before we knew its cluster
+        if prober.context.receiver not in prober.view.generations:  # we didn't know its cluster when it started
+            prober.learn_receiver(is_spawned=True)
         before = prober.view.generations.values()
         gossip_round = waiting.await_round(target)
         if gossip_round.failure:
@@ -128,7 +129,7 @@ class SpawnedTarget(SpawnedNode):
         # A bug in chitchat ends the node's gossip, and many applications respond to that with a panic of their own.
         if not cause.is_known or cause.is_of_crate:
             return cause
-        others = (panic for panic in all_panics(failure.stderr) if panic.place not in ("", failure.place))
+        others = (panic for place, panic in panics_by_place(failure.stderr).items() if place not in ("", failure.place))
         later_causes = (self._own_cause_of(panic_failure(panic, ""), comment) for panic in others)
         return next((later for later in later_causes if not later.is_known), cause)
 
@@ -147,8 +148,8 @@ class SpawnedTarget(SpawnedNode):
         """Return a clause with the last lines of the log, which the user has no other way to see."""
         launcher = self._target.launcher
         lines = (launcher.startup_log + launcher.log_text()).strip().splitlines()
-        end = "\n".join(line[:MAX_LINE] for line in lines[-3:])
-        return f"its log ends with: {one_line(end)}" if end else "its log is empty"
+        end = " | ".join(line[:MAX_LINE] for line in lines[-3:])
+        return f'its log ends with "{one_line(end)}"' if end else "its log is empty"
 
     def run_live_test(self, test: LiveTest, controls: ReplayControls) -> None:
         """Let the stored members become live and go silent, and record the result in ``test``."""

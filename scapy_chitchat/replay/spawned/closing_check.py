@@ -22,32 +22,34 @@ def run_closing_check(
 ) -> None:
     """Await a gossip round, or run the live test. ``channel``: None without ``--each``. Raises ReplayStoppedError."""
     has_live_test = channel and channel.live_test.cases and not messages.tally.ended_early
-    is_covered = channel and (node.is_fresh or (has_live_test and channel.case))
+    last_case = channel.case.messages if channel and channel.case else []
+    # The live test only simulates some of a case's members, and several messages can make any of them live.
+    is_single_message = len(last_case) == 1
+    is_covered = channel and (node.is_fresh or (has_live_test and is_single_message))
     cause = None if has_failed or is_covered else node.await_round(cluster_id)
     if cause:
         node.stops.add(Stop("the node stopped after the last message", cause))
     if channel and has_live_test:
         _run_live_test(channel, cluster_id, messages.clock.seconds_left(), show_progress)
+        if is_single_message or not (cause or channel.live_test.cause):  # or it could crash again after the replay
+            node.send(last_case)
     elif channel and (cause or node.has_crashed()):
         channel.restart_process()
 
 
 def _run_live_test(channel: RestartingChannel, cluster_id: str, seconds: float, show: Callable[[str], None]) -> None:
-    """Run the live test, and then put the node back as the last case had left it."""
-    node, test = channel.spawned, channel.live_test
+    """Run the live test, and leave a fresh node behind."""
+    node = channel.spawned
 
     def restart() -> None:
         channel.restart_process()
         node.is_fresh = False  # it's about to get the members
 
     try:
-        node.run_live_test(test, ReplayControls(cluster_id, seconds, restart, channel.check_peers, show))
+        node.run_live_test(channel.live_test, ReplayControls(cluster_id, seconds, restart, channel.check_peers, show))
     except ReplayStoppedError:
         if not node.is_fresh:  # it may have a remote peer, and would go on gossiping our members to it
             with suppress(ReplayStoppedError):
                 channel.restart_process()
         raise
     restart()
-    # Several messages can make a member live, and so crash the node again after the replay has ended.
-    if channel.case and not (test.cause and len(channel.case.messages) > 1):
-        node.send(channel.case.messages)

@@ -83,7 +83,7 @@ class LiveTest:
         self._cases: dict[object, StoredCase] = {}
         self._added: set[ChitchatId] = set()
         self.has_leftovers = False
-        """True once a fresh node has got an earlier case's member from somewhere else."""
+        """True once a fresh node has received an earlier case's member from somewhere else."""
         self.progress = Progress.UNFINISHED
         self.survived = 0
         """How many members were seen to be live on a node that still worked after they had gone silent."""

@@ -52,6 +52,7 @@ class RestartingChannel(OutcomeChannel):
         self.live_test = LiveTest(spawned.stops)
         self.has_lost_messages = False
         """True once a node that had received some of the messages has been replaced."""
+        self.has_stopped = False
         self.last_mutation: Datagram | None = None
         self.first_reused_version: int | None = None
         """The first frame that has given a version other contents than an earlier case on the same node did."""
@@ -174,10 +175,11 @@ class RestartingChannel(OutcomeChannel):
         if self._has_other_cases:  # a task can panic long after the message that woke it up
             incomplete = incomplete or _MAY_BE_EARLIER
         self._conclude(sent, Changes(incomplete=incomplete), cause)
+        self.has_stopped = True
         self._restart()
         control = self.keys.fatal_control
         if control and control.bug == cause.bug and not cause.is_known and UNSTORED_CHANGE.match(self._comment):
-            raise ReplayStoppedError("the sweep was abandoned, because even a change that no node stores is fatal")
+            raise ReplayStoppedError("skipped the rest of the sweep, because even a change that isn't stored is fatal")
 
     def _recover(self) -> None:
         """Restart a node that has stopped between two messages. Raises ReplayStoppedError if it had just started."""
@@ -185,6 +187,7 @@ class RestartingChannel(OutcomeChannel):
             raise self._failed_start()
         when = f"some time after frame {self._previous.frame}" if self._previous else "before the replay"
         self.spawned.stops.add(Stop(f"the node stopped {when}", self._cause()))
+        self.has_stopped = True
         self._restart()
 
     def _restart(self) -> None:

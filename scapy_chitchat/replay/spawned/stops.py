@@ -28,13 +28,7 @@ class Stop:
         if self.may_be_earlier:
             event = f"at or before {event}"
         line = f"{event}: {one_line(self.cause.text)}"
-        if self.comment:
-            line += f"  # {one_line(self.comment)}"
-        if self.cause.is_known:
-            return f"known: {line}"
-        if self.cause.is_of_crate:
-            return f"a bug in chitchat itself, which --known crate accepts: {line}"
-        return line
+        return f"{line}  # {one_line(self.comment)}" if self.comment else line
 
 
 class Stops:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Turns what we have seen of a node that we own into the list of lines that decides whether the replay passes.
+"""Turns what we saw of a node that we own into the list of lines that decides whether the replay passes.
 
 A sweep fails if it couldn't test something. If the user's own choice is the reason, such as a time limit, that is only
 a warning.
@@ -42,7 +42,12 @@ class Line(NamedTuple):
 def verdict_lines(node: SpawnedNode, channel: RestartingChannel | None, messages: MessageStream) -> Iterator[Line]:
     """Yield the verdict so far. ``channel``: None without ``--each``."""
     for stop in node.stops:
-        yield Line(Kind.NOTE if stop.cause.is_known else Kind.FAILURE, stop.describe())
+        if stop.cause.is_known:
+            yield Line(Kind.NOTE, f"known: {stop.describe()}")
+        elif stop.cause.is_of_crate and channel:  # --known needs --each
+            yield Line(Kind.FAILURE, f"a bug in chitchat itself, which --known crate accepts: {stop.describe()}")
+        else:
+            yield Line(Kind.FAILURE, stop.describe())
     if count := sum(stop.messages for stop in node.stops if not stop.cause.is_known):
         yield Line(Kind.FAILURE, f"{counted(count, 'message')} stopped the node")
     if node.has_missed_round:  # many tests turn off their node's gossip on purpose
@@ -66,7 +71,7 @@ def _sweep_lines(channel: RestartingChannel, messages: MessageStream) -> Iterato
     test, tally = channel.live_test, messages.tally
     is_closest_case_fatal = test.cause and not test.cause.is_known and test.culprit is test.cases[0]
     if channel.keys.fatal_control or is_closest_case_fatal:
-        reason = "because the case that is closest to it did: try the message on its own, with --fresh"
+        reason = "because the mutation most like it did: try the message on its own, with --fresh"
         yield Line(Kind.FAILURE, f"your message may crash the node without any change, {reason}")
 
     is_cut_short = tally.ended_early or tally.sent.total() == messages.plan.max_messages
@@ -103,7 +108,7 @@ def _live_test_lines(test: LiveTest, *, is_sweep: bool) -> Iterator[Line]:
         yield Line(Kind.FAILURE, f"the node ignored the keys or the heartbeats of {members} in the live test")
 
     if test.cause and test.cause.is_known:
-        if test.cases != [test.culprit]:
+        if len(test.cases) > 1 or (test.progress is Progress.FINISHED and not test.culprit):
             text = "a known cause ended the live test early, so it may hide others: leave out the cases that trigger it"
             yield Line(Kind.FAILURE if is_sweep else Kind.UNTESTED, text)
     elif test.cause:

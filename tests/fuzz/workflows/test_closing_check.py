@@ -14,7 +14,7 @@ from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import run
 from tests.support.peers import running_nodes
 from tests.support.releases import NEWEST
-from tests.support.spawning import DAVE, NO_ROUNDS, framed, introduces, is_running, plain_node, script
+from tests.support.spawning import DAVE, NO_ROUNDS, framed, introduces, is_running, picked, plain_node, script
 from tests.support.systems import needs_linux
 from tests.support.waiting import wait_until, wait_until_contains
 
@@ -52,6 +52,38 @@ def test_fast_replay_fails_if_the_node_panics_in_its_next_round(job_runner, save
     assert "divide by zero" in result.stderr
     assert "verified " not in result.stdout
     assert result.returncode == 1
+
+
+def heartbeats(*members):
+    """Return Syns that make members without keys live, which is fatal to job-runner."""
+    digests = [[NodeDigest(**member, heartbeat=heartbeat) for member in members] for heartbeat in range(1, 5)]
+    return [framed(ChitchatSyn(cluster_id="jobs", digest=digest)) for digest in digests]
+
+
+def test_allow_remote_does_not_skip_the_round(job_runner, saved):
+    assert (
+        run("replay", "--asap", "--allow-remote", "--spawn", job_runner(1500), saved(heartbeats(DAVE))).returncode == 1
+    )
+
+
+def test_member_with_the_nodes_address_is_not_taken_for_the_node(job_runner, saved):
+    capture = saved(heartbeats(DAVE | {"port": 7290, "generation_id": 2**63}))
+    assert run("replay", "--asap", "--to", "127.0.0.1:7290", "--spawn", job_runner(1500), capture).returncode == 1
+
+
+def test_round_does_not_apply_the_fixtures_own_peer_check(peer, monkeypatch):
+    with NodeUnderTest(plain_node(peer), cluster_id="demo") as node:
+        monkeypatch.setattr("scapy_chitchat.fuzz.targets.prober.why_node_is_unsafe", lambda *_: "a remote peer")
+        assert replay_captures([introduces({"role": "a"})], node, allow_remote=True).ok
+
+
+@pytest.mark.long
+def test_member_that_the_live_test_leaves_out_still_gets_its_round(job_runner):
+    packets = [*picked(introduces({"role": "a"}), r"delta\[1\]\.value ")[:1], *heartbeats(DAVE | {"node_id": "erin"})]
+    for packet in packets:
+        packet.time = packets[0].time
+    with NodeUnderTest(job_runner(1000), cluster_id="jobs") as node:
+        assert "job-runner.rs:104" in replay_captures(packets, node, each=True).failures[0]
 
 
 @pytest.mark.long

@@ -168,7 +168,7 @@ def test_harmless_change_is_not_blamed_for_another_member_of_the_message(job_run
 def test_node_that_fails_by_itself_gets_no_frame_blamed(job_runner, saved, tmp_path):
     node = script(tmp_path, '(sleep 1; echo "panicked at src/db.rs:1:1:"; echo timeout) &\nexec "$@"') + job_runner
     _, code, errors = replay(node, saved([ROLE]), "--fresh", cluster_id="jobs")
-    assert (code, errors) == (1, ["the node fails by itself, without any message: panicked: timeout (src/db.rs:1)"])
+    assert (code, errors) == (1, ["the node also fails when it's left alone: panicked: timeout (src/db.rs:1)"])
 
 
 def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_runner, saved, tmp_path):
@@ -186,7 +186,7 @@ def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_r
 def test_failure_that_takes_two_members_is_not_blamed_on_one(observed_node, saved):
     node = observed_node("len(live) > 1 and fail()")
     _, code, errors = replay(node, saved([introduces({"rank": rank}) for rank in "12"]), "--fresh")
-    assert errors[0].startswith("the node stopped during the live test, but no single case")
+    assert errors[0].startswith("the node stopped during the live test, and no single case")
     assert code == 1
 
 
@@ -199,6 +199,13 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
     _, code, (warning,) = replay(job_runner, saved(cases[:1]), "--known", tmp_path / "known", cluster_id="jobs")
     assert warning.startswith("known: frame 1 stopped the node once its member was live")
     assert code == 0
+
+
+def test_time_limit_during_the_control_does_not_fail_a_known_case(job_runner, monkeypatch):
+    monkeypatch.setattr("scapy_chitchat.fuzz.search.live_test_runner.HEADROOM", 60)
+    cases = picked(introduces({"zone": "a"}), VALUES)[:1]
+    with NodeUnderTest(job_runner, cluster_id="jobs") as node:
+        assert replay_captures(cases, node, each=True, known="src/bin/job-runner.rs:104", seconds=3).ok
 
 
 def test_members_that_the_node_does_not_take_fail_the_test(peer, saved, monkeypatch):

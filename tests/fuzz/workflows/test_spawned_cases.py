@@ -232,4 +232,4 @@ def test_summary_quotes_the_end_of_a_log_that_only_we_can_see(node, saved, tmp_p
 
     with NodeUnderTest(logs + node, cluster_id="demo") as started:
         result = replay_captures(packets(), started, cluster_id="demo", verify=False)
-    assert r"stopped answering during the replay: its log ends with: 4\n5\ndisk \x1b[2J full" in result.failures[0]
+    assert r'stopped answering during the replay: its log ends with "4 | 5 | disk \x1b[2J full"' in result.failures[0]
