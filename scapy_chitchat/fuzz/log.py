@@ -123,8 +123,8 @@ def find_panic(log: str) -> Panic | None:
 def panics_by_place(log: str) -> dict[str, Panic]:
     """Return the last panic that a log has for each place."""
     lines = log.splitlines(keepends=True)
-    panics = (find_panic("".join(lines[index : index + 4])) for index in range(len(lines)))  # no format needs more
-    return {panic.place: panic for panic in panics if panic}
+    excerpts = ("".join(lines[index : index + 40]) for index, line in enumerate(lines) if "panic" in line.lower())
+    return {panic.place: panic for panic in map(find_panic, excerpts) if panic}
 
 
 _FRAME = re.compile(r"^\s+at (?P<file>.+?\.rs):(?P<line>\d+)", re.MULTILINE)

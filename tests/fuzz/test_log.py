@@ -234,3 +234,8 @@ def test_panics_by_place_has_each_whole_panic_once_however_long_the_backtraces_a
         log = "".join(f"thread 'a' panicked at src/a.rs:{line}:5:\nboom\n{backtrace}" for line in (106, 106, 207))
         found = {place: panic.text for place, panic in panics_by_place(log).items()}
         assert found == {"src/a.rs:106": "boom", "src/a.rs:207": "boom"}
+
+
+def test_panics_by_place_finds_a_location_that_follows_a_long_message():
+    log = "The application panicked (crashed).\nMessage:  not equal\n  left: 1\n right: 2\nLocation: src/a.rs:7\n"
+    assert list(panics_by_place(log)) == ["src/a.rs:7"]

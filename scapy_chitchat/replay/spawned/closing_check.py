@@ -31,7 +31,7 @@ def run_closing_check(
         node.stops.add(Stop("the node stopped after the last message", cause))
     if channel and has_live_test:
         _run_live_test(channel, cluster_id, messages.clock.seconds_left(), show_progress)
-        if is_single_message or not (cause or channel.live_test.cause):  # or it could crash again after the replay
+        if is_single_message or not (has_failed or cause or channel.live_test.cause):  # or it could crash the node
             node.send(last_case)
     elif channel and (cause or node.has_crashed()):
         channel.restart_process()

@@ -10,6 +10,7 @@ import socket
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest, probe, replay_captures
+from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support.commands import run
 from tests.support.peers import running_nodes
@@ -100,6 +101,23 @@ def test_node_under_test_works_again_after_a_fatal_last_case(job_runner, fresh):
     with NodeUnderTest(job_runner(1000), cluster_id="jobs") as node:
         assert not replay_captures(becomes_live(FATAL_ONCE_LIVE), node, each=True, fresh=fresh).ok
         assert len(probe(node.address, "jobs").members) == 1
+
+
+def test_case_that_has_not_had_its_round_is_not_restored(job_runner):
+    crash = introduces({"api_addr": "?"})
+    packets = [crash, *picked(introduces({"role": "a"}), r"delta\[1\]\.value ")[:1], *heartbeats(DAVE)]
+    for packet in packets[2:]:
+        packet.time = packets[1].time
+    with NodeUnderTest(job_runner(100), cluster_id="jobs") as node:
+        assert not replay_captures(packets, node, each=True).ok
+        assert len(probe(node.address, "jobs").members) == 1
+
+
+def test_node_that_wakes_up_late_still_has_its_round(job_runner, monkeypatch):
+    monkeypatch.setattr(ClusterGuard, "_ask", lambda guard, _: guard._note_silence())
+    with NodeUnderTest(job_runner(1500), cluster_id="jobs") as node:
+        result = replay_captures(heartbeats(DAVE), node, asap=True, verify=False, allow_remote=True)
+    assert "job-runner.rs:104" in result.failures[0]
 
 
 def test_node_without_rounds_gets_a_note_that_is_not_raised(peer, monkeypatch, recwarn):
