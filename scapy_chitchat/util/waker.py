@@ -19,9 +19,9 @@ _WAKE_EVERY = 0.2
 _IDLE_SECONDS = 3600.0
 
 
-def wake_main_thread() -> None:
-    """Interrupt the main thread's system call. SIGURG does no harm without a handler, and nothing else sends it."""
-    signal.pthread_kill(cast(int, threading.main_thread().ident), signal.SIGURG)
+def wake_main_thread(number: int) -> None:
+    """Interrupt the main thread's system call with a signal."""
+    signal.pthread_kill(cast(int, threading.main_thread().ident), number)
 
 
 class Waker:
@@ -65,4 +65,4 @@ class Waker:
                         self.is_waking = True
                 if self.is_waking:
                     time.sleep(_WAKE_EVERY)
-                    wake_main_thread()
+                    wake_main_thread(signal.SIGURG)  # it does no harm without a handler

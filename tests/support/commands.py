@@ -63,6 +63,7 @@ def run(
         stack.enter_context(restoring_process_state())
         stack.enter_context(patch.object(workers, "get_context", lambda _: worker_context()))
         stack.enter_context(patch.object(signals, "Waker", lambda _: None))  # its thread would outlive the command
+        stack.enter_context(patch.dict(vars(signals.STOP), vars(signals.Stop())))
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
         stack.enter_context(patch.object(sys, "argv", ["scapy-chitchat", *map(str, arguments)]))

@@ -7,7 +7,6 @@ The SIGTERM handler starts a timer and may exit the process, so those tests run 
 import signal
 import subprocess
 import sys
-from math import inf
 from textwrap import dedent
 from unittest.mock import Mock
 
@@ -22,7 +21,7 @@ needs_unix_signals = needs_unix("SIGHUP, SIGUSR1 and interval timers")
 
 @pytest.fixture(autouse=True)
 def _no_earlier_ctrl_c(monkeypatch):
-    monkeypatch.setattr(signals, "_handled_at", -inf)
+    monkeypatch.setattr(signals, "STOP", signals.Stop())
 
 
 def press_ctrl_c():
@@ -102,7 +101,7 @@ def exit_code_of_script(body):
 def test_sigterm_and_sighup_raise_keyboard_interrupt_even_if_ctrl_c_is_ignored(name, sigint_handler):
     script = f"""
         signal.signal(signal.SIGINT, signal.{sigint_handler})
-        signals.install_handlers()
+        signals.STOP.install_handlers()
         try:
             signal.raise_signal(signal.{name})
         except KeyboardInterrupt:
@@ -116,7 +115,7 @@ def test_install_handlers_leaves_ignored_signals_ignored():
     script = """
         signal.signal(signal.SIGHUP, signal.SIG_IGN)  # as nohup does
         signal.signal(signal.SIGINT, signal.SIG_IGN)  # as a shell does for background jobs
-        signals.install_handlers()
+        signals.STOP.install_handlers()
         signal.raise_signal(signal.SIGHUP)
         signal.raise_signal(signal.SIGINT)
     """
@@ -127,7 +126,7 @@ def test_install_handlers_leaves_ignored_signals_ignored():
 def test_blocked_output_is_discarded_after_sigterm():
     script = """
         signals.BLOCKED_AFTER = 0.01
-        signals.install_handlers()
+        signals.STOP.install_handlers()
         with signals.on_ctrl_c(lambda: None):
             signal.raise_signal(signal.SIGTERM)
             print("x" * 1_000_000, flush=True)  # far more than the pipe can hold
@@ -136,11 +135,11 @@ def test_blocked_output_is_discarded_after_sigterm():
 
 
 @needs_unix_signals
-def test_set_deadline_exits_143_if_the_program_hangs_after_sigterm():
+def test_deadline_exits_143_if_the_program_hangs_after_sigterm():
     script = """
         signals.BLOCKED_AFTER = signals.DEADLINE = 0.01
-        signals.install_handlers()
-        signals.set_deadline()
+        signals.STOP.install_handlers()
+        signals.STOP.has_deadline = True
         with signals.on_ctrl_c(lambda: None):
             signal.raise_signal(signal.SIGTERM)
             time.sleep(3600)

@@ -23,7 +23,7 @@ from scapy_chitchat.cli.options.shared import FileOptions, Files, Speed
 from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.cli.reading.live_input import closing_lines
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.util.signals import on_ctrl_c, set_deadline
+from scapy_chitchat.util.signals import STOP, on_ctrl_c
 from scapy_chitchat.watch.backend.sources import WatchedFiles, WatchedInterfaces
 from scapy_chitchat.watch.backend.watcher import FOLLOWED_VERSIONS, Watcher
 lazy from scapy_chitchat.watch.app import WatchApp
@@ -78,7 +78,7 @@ def watch(
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
         title = source.title if source else ", ".join(map(_short_name, files))
         app = app_class(watcher, options.zone, title, live=not files)
-        set_deadline()  # so that a signal still ends us if Textual's writer thread has died and it waits forever
+        STOP.has_deadline = True  # so that a signal still ends us if Textual waits for a writer thread that has died
         with on_ctrl_c(app.interrupt), _ending_with_terminal():
             app.run()
         watcher.stop()

@@ -11,7 +11,6 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from types import FrameType
 
 from scapy_chitchat.util.outputs.closed_output import DiscardingWriter
 from scapy_chitchat.util.outputs.files import OPEN_OUTPUTS
@@ -32,9 +31,12 @@ if sys.platform == "win32":
         interrupt_main(_WAKE_UP)  # takes effect when a blocked read returns
 
 else:
-    from scapy_chitchat.util.waker import wake_main_thread as _wake_main_thread
+    from scapy_chitchat.util.waker import wake_main_thread
 
-    _WAKE_UP = signal.SIGURG
+    _WAKE_UP = signal.SIGWINCH  # it does no harm without a handler, and our handler ignores a real one
+
+    def _wake_main_thread() -> None:
+        wake_main_thread(_WAKE_UP)
 
 
 @contextmanager
@@ -52,10 +54,8 @@ def watching_reader(stop: Callable[[], None], is_endless: Callable[[], bool] = l
     is_armed = True
     is_due = False
 
-    def handle_wake_up(number: int, frame: FrameType | None) -> None:
+    def handle_wake_up(*_: object) -> None:
         nonlocal is_armed
-        if callable(previous_handler):  # signals.py uses the same signal
-            previous_handler(number, frame)
         if is_armed and is_due:
             is_armed = False
             stop()

@@ -276,7 +276,7 @@ def test_backlog_is_only_saved_and_counted_after_show_after_end(capture, clock):
 @pytest.fixture
 def press_ctrl_c(monkeypatch):
     def press():
-        monkeypatch.setattr(signals, "_handled_at", -inf)  # or a press within a second of the last would be ignored
+        monkeypatch.setattr(signals.STOP, "_pressed_at", -inf)  # or a quick second press would be ignored
         signal.raise_signal(signal.SIGINT)
 
     return press

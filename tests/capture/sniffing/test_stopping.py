@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests that no signal loses a capture, whatever has become of the text that ``sniff`` prints."""
 
+import json
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
@@ -15,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp, read_messages
-from tests.support.commands import COMMAND
+from tests.support.commands import COMMAND, PROGRAM
 from tests.support.systems import needs_root
 from tests.support.waiting import TIMEOUT, wait_until
 
@@ -24,6 +26,7 @@ pytestmark = [needs_root, pytest.mark.usefixtures("private_network")]
 KEYS = [KeyValueOp(key=f"k{number}", value="v" * 40) for number in range(300)]
 WORDY_ACK = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), *KEYS]))
 """With -v, a few of these fill a pipe."""
+IMPATIENT = [sys.executable, "-c", f"from scapy_chitchat.util import signals; signals.IDLE_READER = 1; {PROGRAM}"]
 
 
 def send(count):
@@ -35,20 +38,18 @@ def send(count):
             own.recv(65535)
 
 
-def read_slowly(pipe):
-    with suppress(ValueError, OSError):  # the test has closed it
-        while pipe.read(4096):
-            time.sleep(0.05)
+def read_all(pipe, chunks, pause):
+    while chunk := pipe.read(4096):
+        chunks.append(chunk)
+        time.sleep(pause)
 
 
 @contextmanager
-def sniffing(*options, reader="blocked", command=COMMAND, user="root"):
+def sniffing(*options, command=COMMAND, user="root"):
     words = [*command, "sniff", "-i", "lo", "--port", "7280", "--user", user, *options]
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
         try:
             assert any(b"listening" in line for line in process.stderr)
-            if reader == "slow":
-                threading.Thread(target=read_slowly, args=(process.stdout,), daemon=True).start()
             yield process
         finally:
             process.kill()
@@ -62,32 +63,73 @@ def count_saved(path):
     return sum(1 for _ in read_messages(path))
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
-@pytest.mark.parametrize("reader", ["slow", "blocked"])
-@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP"])
-def test_signal_at_a_random_moment_saves_every_frame(tmp_path, name, reader, seed):
-    generator = random.Random(f"{name} {reader} {seed}")
-    count = generator.randrange(1, 200)
-    with sniffing("-v", "-w", tmp_path / "saved", reader=reader) as process:
+LOST = b"some of the text was discarded"
+
+
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(6, 200))])
+def test_signal_at_a_random_moment_saves_every_frame_and_loses_no_text_in_silence(tmp_path, seed):
+    generator = random.Random(seed)
+    name = ["SIGINT", "SIGTERM", "SIGHUP"][seed % 3]
+    reader = generator.choice(["fast", "slow", "blocked"])
+    has_file = generator.random() < 0.7
+    count = generator.randrange(1, 100)
+    chunks = []
+    with sniffing("--json", *(["-w", tmp_path / "saved"] if has_file else []), command=IMPATIENT) as process:
+        reading = threading.Thread(target=read_all, args=(process.stdout, chunks, 0.01 if reader == "slow" else 0))
+        if reader != "blocked":
+            reading.start()
         send(count)
         time.sleep(generator.random() ** 3)
         thread = generator.choice(sorted(os.listdir(f"/proc/{process.pid}/task")))
         os.kill(int(thread), getattr(signal, name))  # Linux prefers the thread that we name
-        assert process.wait(TIMEOUT) == 0
-    assert count_saved(tmp_path / "saved") == count
+        if reader == "blocked" and name == "SIGINT" and not has_file:  # that waits for the reader
+            time.sleep(1.2)
+            process.send_signal(signal.SIGINT)
+        code = process.wait(TIMEOUT)
+        reading.run() if reader == "blocked" else reading.join()
+        errors = process.stderr.read()
+    lines = [json.loads(line) for line in b"".join(chunks).splitlines()]
+    unread = re.search(rb"(\d+) frames? (saved, but )?not read", errors)
+    assert (len(lines) + (int(unread[1]) if unread else 0) < count) == (LOST in errors)
+    assert code == (LOST in errors and not has_file)
+    assert not has_file or count_saved(tmp_path / "saved") == count
 
 
-@pytest.mark.parametrize(("presses", "code"), [(1, 0), (2, -signal.SIGINT)])
-def test_discarded_text_is_mentioned_and_a_second_ctrl_c_still_saves(tmp_path, presses, code):
+@pytest.mark.parametrize("stop", ["Ctrl-C", "--seconds"])
+def test_file_is_complete_before_a_paused_reader_gets_all_the_text(tmp_path, stop):
+    with sniffing("--json", "-w", tmp_path / "saved", *(["--seconds", "2"] if stop == "--seconds" else [])) as process:
+        send(30)
+        await_blocked(process)
+        if stop == "Ctrl-C":
+            process.send_signal(signal.SIGINT)
+        wait_until(
+            lambda: not any(path.resolve().name == "saved" for path in Path(f"/proc/{process.pid}/fd").iterdir())
+        )
+        assert count_saved(tmp_path / "saved") == 30
+        assert len(process.stdout.readall().splitlines()) == 30
+        assert (process.wait(TIMEOUT), process.stderr.read()) == (0, b"")
+
+
+def test_reader_that_takes_one_byte_at_a_time_is_not_idle(tmp_path):
+    with sniffing("--json", "-w", tmp_path / "saved", command=IMPATIENT) as process:
+        send(5)
+        await_blocked(process)
+        process.send_signal(signal.SIGINT)
+        for _ in range(50):
+            process.stdout.read(1)
+            time.sleep(0.05)
+        assert len(process.stdout.readall().splitlines()) == 5
+
+
+def test_second_ctrl_c_only_waits_for_the_file(tmp_path):
     with sniffing("-v", "-w", tmp_path / "saved") as process:
         send(50)
         await_blocked(process)
         process.send_signal(signal.SIGINT)
-        if presses == 2:
-            time.sleep(1.3)  # an earlier one would be ignored
-            process.send_signal(signal.SIGINT)
-        assert process.wait(TIMEOUT) == code
-        assert b"some of the text was discarded" in process.stderr.read()
+        time.sleep(1.3)  # an earlier one would be ignored
+        process.send_signal(signal.SIGINT)
+        assert process.wait(4) in (0, -signal.SIGINT)
+        assert LOST in process.stderr.read()
     assert count_saved(tmp_path / "saved") == 50
 
 
@@ -123,7 +165,9 @@ def test_sigterm_fails_if_it_has_to_give_up_a_capture_pipe():
         send(300)
         await_blocked(process)
         process.terminate()
-        assert b"lost the end of the capture" in process.stderr.read()
+        errors = process.stderr.read()
+        assert b"lost the end of the capture" in errors
+        assert b"saved" not in errors
         assert process.wait(TIMEOUT) == 1
 
 

@@ -72,7 +72,7 @@ def test_watching_reader_does_not_call_stop_during_the_grace_period(stdout_pipe,
 
 
 def test_watching_reader_restores_the_signal_handler_that_it_borrowed(stdout_pipe):
-    previous_handler = signal.getsignal(signal.SIGURG)
+    previous_handler = signal.getsignal(signal.SIGWINCH)
     with printing_to(stdout_pipe), watching_reader(Mock()):
-        assert signal.getsignal(signal.SIGURG) is not previous_handler
-    assert signal.getsignal(signal.SIGURG) is previous_handler
+        assert signal.getsignal(signal.SIGWINCH) is not previous_handler
+    assert signal.getsignal(signal.SIGWINCH) is previous_handler
