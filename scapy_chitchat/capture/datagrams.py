@@ -77,7 +77,7 @@ class Datagram(NamedTuple):
     network: str = ""
     """The VLANs and virtual networks that the datagram was on, such as "vlan 7". Each has its own address space."""
     comment: str = ""
-    """The first comment on any of the frames that carried the datagram, such as the label of a mutation."""
+    """The distinct comments on the frames that carried the datagram, one per line, such as the label of a mutation."""
 
     @property
     def nanoseconds(self) -> int:

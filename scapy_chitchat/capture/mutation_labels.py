@@ -26,7 +26,7 @@ _MAX_REPEATED = 16
 _MAX_QUOTED = 64
 """Any longer string is abbreviated."""
 
-_NUMBER = re.compile(rf" mutation=\d+(?:{re.escape(REWRITTEN_NOTE)})?\Z")
+_NUMBER = re.compile(rf" mutation=\d+(?:{re.escape(REWRITTEN_NOTE)})?(?=\n|\Z)")  # a user's notes may follow
 _DELTA_FIELD = re.compile(r"delta\[(\d{1,9})\]\.(\w+) = ")
 _KEY = re.compile(rf""" \(key ('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")\)(?: {REBUILT_NOTE})?{_NUMBER.pattern}""")
 

@@ -54,6 +54,8 @@
         bgcolor: style("--box"), bordercolor: style("--ink"), align: "left",
         font: { color: style("--ink"), size: TOOLTIP_SIZE, family: "system-ui, sans-serif" },
       },
+      /// On a touch screen, dragging has to scroll the page.
+      dragmode: matchMedia("(pointer: coarse)").matches ? false : "zoom",
       legend: { orientation: "h", y: 1.02, yanchor: "bottom", x: 0 },
       ...more,
     };
@@ -68,8 +70,6 @@
     const title = { text: frame.title, standoff: 6, font: { size: 12, color: style("--soft") } };
     return {
       height: 260, ...more, margin: { t: 8, b: 44, ...more.margin, ...frame.margin },
-      /// On a touch screen, dragging has to scroll the page.
-      dragmode: matchMedia("(pointer: coarse)").matches ? false : "zoom",
       xaxis: { ...timelineLayout.timeAxis(frame), title, automargin: false, ...more.xaxis },
       yaxis: { ...more.yaxis, fixedrange: true, automargin: false },
     };
@@ -176,6 +176,10 @@
         summary.textContent = "";
         return showText(chart, "No changes were seen.");
       }
+      /// A closed menu can't wrap its text, so the title is repeated below it.
+      block.element.querySelector("[data-title=ladder]").textContent = ladder.title;
+      /// A reset goes back to the ranges that the chart was first drawn with, which would be another change's.
+      Plotly.purge(chart);
       const byReason = {};
       for (const [node, reason] of ladder.lacking) (byReason[reason] ??= []).push(data.names[node]);
       const lacking = Object.entries(byReason).map(([reason, names]) => `${names.join(", ")} (${reason})`);

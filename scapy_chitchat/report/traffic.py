@@ -66,6 +66,7 @@ class Traffic:
         self.types: Bins[list[int]] = Bins(start, lambda: [0] * len(TYPES), _added)
         self.digests: Bins[DigestSize] = Bins(start, DigestSize, lambda *sizes: max(sizes, key=attrgetter("size")))
         """The largest Syn of each bin."""
+        self.messages = 0
         self.bytes = 0
         self.prefixes: defaultdict[str, PrefixTotals] = defaultdict(PrefixTotals)
         self.findings: dict[str, FindingCount] = {}
@@ -78,6 +79,7 @@ class Traffic:
         record = message.message
         kind = message.counted_type if record is None else record.type
         size = message.wire_length
+        self.messages += 1
         self.bytes += size
         self.types.at(time)[TYPES.index(kind)] += 1
         for code in dict.fromkeys(finding.code for finding in message.findings):
@@ -102,6 +104,7 @@ class Traffic:
         """Add the counts for another ID of the same cluster."""
         self.types.add_all(other.types)
         self.digests.add_all(other.digests)
+        self.messages += other.messages
         self.bytes += other.bytes
         for prefix, totals in other.prefixes.items():
             self.prefixes[prefix].size += totals.size

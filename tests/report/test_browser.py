@@ -319,3 +319,55 @@ def test_dragging_the_top_axis_moves_the_bottom_one_too(browser, tmp_path):
         tab.page.mouse.move(box["x"] + 150, box["y"] + box["height"] / 2, steps=3)
         tab.page.mouse.up()
         wait_until(lambda: ranges()[0] == ranges()[1] != whole_capture, evidence=ranges)
+
+
+@pytest.fixture(scope="module")
+def story_page(tmp_path_factory):
+    path = tmp_path_factory.mktemp("story") / "report.html"
+    output_of("report", "--cluster-id", "prod", STORY_PCAP, "-o", path)
+    return path
+
+
+def test_resetting_the_change_chart_shows_all_of_the_current_change(browser, story_page):
+    ranges = "chart => [chart._fullLayout.xaxis.range, chart._fullLayout.yaxis.range]"
+    with open_page(browser, story_page) as tab:
+        expand_sections(tab.page)
+        chart = tab.page.locator("[data-chart=ladder]")
+        for choice in ("1", "2", "7"):
+            tab.page.select_option("[data-pick=ladder]", choice)
+            whole = chart.evaluate(ranges)
+            chart.evaluate("chart => Plotly.relayout(chart, {'xaxis.range': [0, 0.01], 'yaxis.range': [1, 0]})")
+            chart.locator(".nsewdrag").dblclick(force=True, delay=20)
+            wait_until(lambda: chart.evaluate(ranges)[0][1] != 0.01)
+            assert chart.evaluate(ranges) == whole
+        assert tab.errors == []
+
+
+def test_swipe_over_any_chart_scrolls_the_page(browser, story_page):
+    ranges = "plot => JSON.stringify([plot._fullLayout.xaxis.range, plot._fullLayout.yaxis.range])"
+    with open_page(browser, story_page, width=390, touch=True) as tab:
+        expand_sections(tab.page)
+        touch = tab.page.context.new_cdp_session(tab.page)
+        swiped = set()
+        for plot in tab.page.locator(".js-plotly-plot").all():
+            area = plot.locator(".nsewdrag").first
+            area.evaluate("area => area.scrollIntoView({block: 'center'})")
+            box, before, top = area.bounding_box(), plot.evaluate(ranges), tab.page.evaluate("scrollY")
+            x, y = box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
+            for step, kind in enumerate(["touchStart", *["touchMove"] * 6, "touchEnd"]):
+                points = [] if kind == "touchEnd" else [{"x": x + 3 * step, "y": y + 15 * step}]
+                touch.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
+            name = plot.evaluate("plot => plot.closest('.chart').dataset.chart")
+            assert (tab.page.evaluate("scrollY") < top, plot.evaluate(ranges)) == (True, before), name
+            swiped.add(name)
+        assert swiped == ALL_CHARTS
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_chosen_changes_title_can_be_read_in_full(browser, story_page, width):
+    with open_page(browser, story_page, width=width) as tab:
+        expand_sections(tab.page)
+        tab.page.select_option("[data-pick=ladder]", "1")
+        title = tab.page.locator("[data-title=ladder]")
+        assert title.text_content(timeout=2000) == tab.page.locator("[data-pick=ladder] option:checked").text_content()
+        assert title.evaluate("title => title.scrollWidth <= title.clientWidth")

@@ -77,14 +77,14 @@ def change(*rungs, version=1, value_sent_at=0):
 
 def test_only_observers_after_the_last_one_that_the_histogram_counted_are_late():
     step = change(Rung(ALICE, 1 * SECOND), Rung(BOB, 3 * SECOND), Rung(CAROL, 5 * SECOND, skipped=True))
-    ladder = charts._ladder(step, "bob", NAMES, now=9 * SECOND)
+    ladder = charts._ladder(step, "bob", set(), NAMES, now=9 * SECOND)
     assert (ladder.there, ladder.late) == ([("alice", 1), ("bob", 3)], [("carol", 5)])
     assert ladder.title == "owner: k, version 1, 5.00 s to reach carol, skipped by 1 node"
 
 
 def test_observer_is_not_late_just_because_the_value_was_captured_late():
     step = change(Rung(ALICE, 2 * SECOND), Rung(BOB, 2 * SECOND), value_sent_at=4 * SECOND)
-    ladder = charts._ladder(step, "alice", NAMES, now=9 * SECOND)
+    ladder = charts._ladder(step, "alice", set(), NAMES, now=9 * SECOND)
     assert (ladder.there, ladder.late) == ([("alice", 2), ("bob", 2)], [])
 
 

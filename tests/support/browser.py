@@ -85,10 +85,12 @@ class OpenPage:
 
 @contextmanager
 def open_page(
-    browser: Browser, path: Path, width: int = 1280, scheme: Literal["light", "dark"] = "light"
+    browser: Browser, path: Path, width: int = 1280, scheme: Literal["light", "dark"] = "light", *, touch: bool = False
 ) -> Iterator[OpenPage]:
     """Open a report in a window that is ``width`` pixels wide, with a light or dark colour scheme."""
-    context = browser.new_context(viewport={"width": width, "height": 900}, color_scheme=scheme)
+    context = browser.new_context(
+        viewport={"width": width, "height": 900}, color_scheme=scheme, has_touch=touch, is_mobile=touch
+    )
     try:
         tab = OpenPage(context.new_page())
         tab.go(path)

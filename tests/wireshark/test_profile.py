@@ -6,7 +6,7 @@ import re
 import pytest
 
 from scapy_chitchat.wireshark import install, profile
-from tests.support.commands import error_of, output_of
+from tests.support.commands import output_of
 
 INSTALL = ("wireshark", "install", "--profile")
 BUTTONS = "dfilter_buttons"
@@ -88,7 +88,7 @@ def test_profile_that_the_user_changed_is_kept_without_force(installed_profile, 
     (installed_profile / name).write_text("# Configuration file for Wireshark 4.0.17.\n")
     before = files_in(installed_profile)
 
-    assert f"was not replaced because {name} changed since" in error_of(*INSTALL)
+    assert f"kept your own {name}" in output_of(*INSTALL)
     assert f"{installed_profile} kept: {name} changed since" in output_of("wireshark", "uninstall")
     assert files_in(installed_profile) == before
 
@@ -98,7 +98,7 @@ def test_profile_that_the_user_changed_is_kept_without_force(installed_profile, 
 
 def test_install_force_replaces_a_file_that_is_not_utf8(installed_profile):
     (installed_profile / BUTTONS).write_text('"TRUE","Zürich","chitchat",""', encoding="latin-1")
-    assert f"{installed_profile} replaced" in output_of(*INSTALL, "--force")
+    assert f"{installed_profile} written" in output_of(*INSTALL, "--force")
     assert (installed_profile / BUTTONS).read_text("utf-8") == profile.files()[BUTTONS]
 
 
@@ -107,7 +107,30 @@ def test_install_force_removes_files_that_were_added_to_the_profile(installed_pr
     (installed_profile / "disabled_protos").write_text("chitchat\n")
     (installed_profile / "coloring_rules.jsonc").write_text("[]")  # this would hide our colours in Wireshark 5
 
-    assert f"{installed_profile} replaced" in output_of(*INSTALL, "--force")
+    assert f"{installed_profile} written" in output_of(*INSTALL, "--force")
 
     assert files_in(installed_profile) == before
     assert f"{installed_profile} is up to date" in output_of(*INSTALL)
+
+
+def test_install_updates_unchanged_files_next_to_edited_ones_and_keeps_the_layout(installed_profile):
+    (installed_profile / BUTTONS).write_text(profile.marked("from an earlier release\n"))
+    own = {"preferences": "chitchat.member: db-2\n", "io_graphs": "db-2\n", "recent": "gui.zoom_level: 3\n"}
+    for name, text in own.items():
+        (installed_profile / name).write_text(text)
+    assert "kept your own io_graphs, preferences" in output_of(*INSTALL)
+    assert files_in(installed_profile) == profile.files() | own
+
+
+def test_install_adds_nothing_to_a_profile_that_is_all_the_users(settings):
+    folder = (settings / "profiles/mine").rename(settings / "profiles/chitchat")
+    output_of(*INSTALL)
+    assert list(files_in(folder)) == ["preferences"]
+
+
+def test_each_force_keeps_a_backup_of_its_own(installed_profile):
+    for graph in ("one", "two"):
+        (installed_profile / "io_graphs").write_text(graph)
+        output_of(*INSTALL, "--force")
+    backups = sorted(installed_profile.parent.glob("chitchat-old-*/io_graphs"))
+    assert [path.read_text() for path in backups] == ["one", "two"]

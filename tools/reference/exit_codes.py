@@ -22,7 +22,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     },
     ("sniff",): {
         0: "The capture reached a limit such as `--seconds`, or was stopped by Ctrl-C, SIGTERM or SIGHUP.",
-        1: "The interface couldn't be opened or read, the `-w` file couldn't be written, or text was dropped without `-w`.",
+        1: "The interface couldn't be read, the `-w` file couldn't be written, or text was discarded without `-w`.",
     },
     ("anonymize",): {
         1: """A capture couldn't be read to the end, no message could be rebuilt, the aliases made a valid message too

@@ -67,9 +67,14 @@ def _split(event: Event) -> str:
     return f"has been partitioned {length}: messages between {sides} are lost"
 
 
+def _in_frame(event: Event) -> str:
+    """Return where the message is that an event is about. The event's own frame is the later one that revealed it."""
+    return f" in {event.what}" if event.what else ""
+
+
 def _section(event: Event) -> str:
     return (
-        f"section from version {event.from_version_excluded}, max_version {event.max_version}, "
+        f"section{_in_frame(event)} from version {event.from_version_excluded}, max_version {event.max_version}, "
         f"last_gc_version {event.last_gc_version}"
     )
 
@@ -111,11 +116,14 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
         "has a value that is too large to fit in a datagram; "
         f"other nodes are {counted(int(event.behind or 0), 'version')} behind"
     ),
-    "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
-    "not-read": lambda event: f"did not read the {event.type} from {printable(event.source)}: {why_not_read([event])}",
+    "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}{_in_frame(event)}",
+    "not-read": lambda event: (
+        f"did not read the {event.type} from {printable(event.source)}{_in_frame(event)}: {why_not_read([event])}"
+    ),
     "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} {UNMATCHED}",
     "oversized-answer": lambda event: (
-        f"was not seen answering a Syn from {printable(event.to)}: the answer was too large for a datagram, or was lost"
+        f"was not seen answering a Syn from {printable(event.to)}{_in_frame(event)}: "
+        "the answer was too large for a datagram, or was lost"
     ),
     "silent": _silent,
     "bad-cluster": lambda event: (

@@ -164,13 +164,10 @@ def comment_option(comment: bytes) -> bytes:
 
 
 def comment_of(frames: Iterable[Frame]) -> str:
-    """Return the first comment on any of the frames, or an empty string."""
-    for frame in frames:
-        if isinstance(frame, RemarkedFrame):
-            for code, value in read_options(frame.remarks.packet, "<"):
-                if code == _COMMENT:
-                    return value.decode(errors="replace")
-    return ""
+    """Return the distinct comments on the frames, one per line. In pcapng, a zero byte ends a string."""
+    options = [*read_options(frame.remarks.packet, "<") for frame in frames if isinstance(frame, RemarkedFrame)]
+    comments = dict.fromkeys(value.partition(b"\0")[0] for code, value in options if code == _COMMENT)
+    return b"\n".join(filter(None, comments)).decode(errors="replace")
 
 
 def copyable_options(data: bytes, order: str, rules: OptionRules) -> bytes:

@@ -13,7 +13,7 @@ Layers are recognized by their class names, because a program that only reads fi
 
 import logging
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from functools import cache
 from typing import Any
@@ -50,19 +50,20 @@ def packet_frames(given: Packet, linktype: int, first_number: int, seconds: Any)
     time, decimals = (nanoseconds, 9) if nanoseconds % 1000 else (nanoseconds // 1000, 6)
     if _is_as_captured(given):
         frame = _with_data(Frame(first_number, time, decimals, linktype, b"", 0), given.original, given.wirelen)
-        yield _with_comment(frame, given.comment)
+        yield _with_comments(frame, given.comments)
         return
     # Iterating makes copies, which we are free to change. Only ``given`` still has the bytes that were captured.
     for number, packet in enumerate(given, first_number):
-        yield _with_comment(_filled(Frame(number, time, decimals, linktype, b"", 0), packet, given), given.comment)
+        yield _with_comments(_filled(Frame(number, time, decimals, linktype, b"", 0), packet, given), given.comments)
 
 
-def _with_comment(frame: Frame, comment: object) -> Frame:
-    if not isinstance(comment, bytes | str) or not comment or isinstance(frame, DatagramFrame):
+def _with_comments(frame: Frame, comments: Sequence[object] | None) -> Frame:
+    if not comments or isinstance(frame, DatagramFrame):
         return frame
+    encoded = (text.encode(errors="replace") if isinstance(text, str) else text for text in comments)
+    options = b"".join(comment_option(data) for data in encoded if isinstance(data, bytes))
     remarked = frame if isinstance(frame, RemarkedFrame) else RemarkedFrame(*frame)
-    data = comment.encode(errors="replace") if isinstance(comment, str) else comment
-    remarked.remarks = NO_REMARKS._replace(packet=comment_option(data))
+    remarked.remarks = NO_REMARKS._replace(packet=options)
     return remarked
 
 

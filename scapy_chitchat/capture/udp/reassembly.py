@@ -195,9 +195,9 @@ class _EvictedPacket(Struct, gc=False):
     """Whether it's counted in ``Counters.first_only``."""
 
 
-type LossHandler = Callable[[bytes | None, float], None]
+type LossHandler = Callable[[bytes | None, float, list[Frame]], None]
 """Called for each packet that can't be reassembled, with the data of its first fragment (None if that wasn't
-captured) and the time in seconds since 1970.
+captured), the time in seconds since 1970, and the frames of its fragments if those are kept.
 """
 
 
@@ -357,7 +357,8 @@ class Reassembler:
     def _report_loss(self, packet: _PartialPacket) -> None:
         if self.on_loss:
             first = packet.pieces.get(0)
-            self.on_loss(first.data if first else None, packet.since)
+            frames = [*piece.frames for piece in packet.pieces.values()]
+            self.on_loss(first.data if first else None, packet.since, frames)
 
     def _forget(self, packet_id: Hashable) -> _PartialPacket:
         """Remove and return a waiting packet, without counting or reporting anything."""

@@ -209,12 +209,13 @@ class LossAccounting:
             may_be_v1 = message.version > 0 or message.source == self._last_v1_probe.get(observer.generation)
             may_be_too_new = may_be_v1 and observer.generation not in self._answered_v1
             why = "either it doesn't support protocol V1, or packets were lost" if may_be_too_new else UNSET
-            self.emit("not-read", observer.generation, source=message.source, type=message.kind, why=why)
+            what = f"frame {message.frame}"
+            self.emit("not-read", observer.generation, source=message.source, type=message.kind, why=why, what=what)
 
     def _check_answer_size(self, observer: Observer, syn: Delivered) -> None:
         """Report a Syn that an observer read but didn't answer, if the answer was too large to send (rule 5)."""
         if self.is_whole(observer.inbox) and self.answer_size(observer, syn.digest) > MAX_DATAGRAM:
-            self.emit("oversized-answer", observer.generation, to=syn.source)
+            self.emit("oversized-answer", observer.generation, to=syn.source, what=f"frame {syn.frame}")
 
     def _count_not_captured(self, observer: Observer, unexplained: int, begins_round: bool, interval: int) -> None:
         """Count the messages that an observer read but the capture missed (rule 6). Report only a new gap."""
@@ -266,7 +267,7 @@ class LossAccounting:
 
         if proven_by_sender and self.is_whole(pair.source.inbox):
             self.clock.move_to(now, frame, self.clock.decimals)  # the event takes its time from the clock
-            self.emit("unanswered", request.sender, to=request.to, type=request.kind)
+            self.emit("unanswered", request.sender, to=request.to, type=request.kind, what=f"frame {request.frame}")
         if receiver is not None and self._was_alive(receiver, request.time, interval):
             pair.record_outcome(request, is_lost=True, is_unread=proven_by_receiver)
             self.lost_requests.append(LostRequest(request.time, request.sender, receiver))

@@ -20,13 +20,11 @@ def is_judged(reach: Reach) -> bool:
     return bool(reach.living) and reach.ended - reach.began >= reach.silence
 
 
-def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
-    """Say what the capture proves about the members of some clusters from ``start`` on, apart from any ``doubts``."""
-    live = 0
+def proof(clusters: Sequence[Reach], live: int, start: float = -inf) -> str:
+    """Say what the capture proves about some clusters from ``start`` on, if all ``live`` members ended up healthy."""
     is_steady = True
     for reach in clusters:
         members = [member for member in reach.past.members if _was_live_after(member, start)]
-        live += len({member.node_id for member in members if not member.is_gone})
         joined_by = max(start, reach.began + SECOND)
         if any(member.first > joined_by or member.is_gone for member in members):
             is_steady = False

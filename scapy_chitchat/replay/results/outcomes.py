@@ -46,7 +46,7 @@ class MessageOutcome:
     file: str | None
     """The message's capture, or None if there is only one."""
     comment: str
-    """The frame's comment, such as the label of a mutation, or an empty string. If the replay has changed the message,
+    """The frame's comments, one per line, such as the label of a mutation. If the replay has changed the message,
     this ends in " (rewritten)"."""
     type: str | None
     """The message's type, or None if its header is invalid."""

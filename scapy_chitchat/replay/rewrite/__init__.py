@@ -7,9 +7,12 @@ packets. The two classes are defined here because stored pickles name this modul
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from ipaddress import ip_address
+from hashlib import blake2s
+from ipaddress import IPv4Address, ip_address
+from itertools import count
 
 from scapy_chitchat.capture import Datagram
 from scapy_chitchat.net.addresses import address_bytes, address_text, join_address, split_address
@@ -18,9 +21,10 @@ from scapy_chitchat.net.udp import Address
 
 
 class LoopbackAddresses:
-    """Maps IP addresses to distinct addresses in 127.0.0.0/8, starting at 127.1.0.1.
+    """Maps IP addresses to distinct addresses in 127.0.0.0/8, but outside 127.0.0.0/16, where local services listen.
 
-    IPv6 addresses also become IPv4 addresses, because IPv6 has only one loopback address.
+    Each is derived from the original, so a host gets the same one in every replay, unless that is already taken.
+    Loopback addresses stay as they are. IPv6 addresses become IPv4 addresses, because IPv6 only has one for loopback.
     """
 
     def __init__(self, taken: Iterable[str] = ()) -> None:
@@ -30,14 +34,13 @@ class LoopbackAddresses:
         self._replacements: dict[str, str] = {}
         self._used: set[str] = set()
         """The replacements so far. A captured loopback address stays as it is unless it is one of them."""
-        self._next = int(ip_address("127.1.0.1"))
 
     def instead_of(self, address: str) -> str:
         """Return the loopback address that replaces an address. Both have a port, which stays the same."""
         ip, port = split_address(address)
         if ip not in self._replacements:
             may_stay = ip_address(ip).is_loopback and ip not in self._used
-            self._assign(ip, ip if may_stay else self._free_address())
+            self._assign(ip, ip if may_stay else self._free_address(ip))
         return join_address(self._replacements[ip], port or 0)
 
     def _instead_of_name(self, name: str) -> str:
@@ -45,7 +48,7 @@ class LoopbackAddresses:
         if name == "localhost":
             return name
         if name not in self._replacements:
-            self._assign(name, self._free_address())
+            self._assign(name, self._free_address(name))
         return self._replacements[name]
 
     def _assign(self, old: str, new: str) -> None:
@@ -53,10 +56,19 @@ class LoopbackAddresses:
         self._taken.add(new)
         self._used.add(new)
 
-    def _free_address(self) -> str:
-        while str(ip_address(self._next)) in self._taken:
-            self._next += 1
-        return str(ip_address(self._next))
+    def _free_address(self, host: str) -> str:
+        return next(address for address in _candidates(host) if address not in self._taken)
+
+
+def _candidates(host: str) -> Iterator[str]:
+    """Yield the loopback addresses that a host may get, best first."""
+    with suppress(ValueError):  # it's an IPv6 address or a name
+        # Neighbors stay neighbors. With hashed addresses, a full V1 digest would no longer compress enough to fit.
+        first, second, third, fourth = IPv4Address(host).packed
+        yield f"127.{1 + (5 * (first - 10) + second) % 254}.{third}.{fourth}"
+    for attempt in count():
+        hashed = blake2s(f"{attempt} {host}".encode(errors="replace")).digest()
+        yield f"127.{1 + hashed[0] % 254}.{hashed[1]}.{hashed[2]}"
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeDigest
 from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import body_id_of, delta_of, identified, joined, named_nodes, sections
+from scapy_chitchat.records.sections import body_id_of, delta_of, identified, joined, sections
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from scapy_chitchat.replay.rewrite.generations import NewGenerations
 from scapy_chitchat.replay.selection import Selected
@@ -94,14 +94,6 @@ class Rewriter:
         """Note that the addresses of a packet have occurred."""
         for ip, port in ((datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)):
             self.unused -= {ip, join_address(ip, port)}
-
-    def assign_addresses(self, datagram: Datagram, message: Message | None) -> None:
-        """With ``loopback``, assign addresses to a packet's sender and receiver, and to the members in its message."""
-        if self.rewriting.loopback:
-            self._endpoint(datagram.source, datagram.source_port)
-            self._endpoint(datagram.destination, datagram.destination_port)
-            for member in named_nodes(message):
-                self.new_id(member)
 
     def with_new_hosts(self, selected: Selected) -> Selected:
         """Replace the hosts in a message's keys and values.

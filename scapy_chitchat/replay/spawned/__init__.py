@@ -5,7 +5,7 @@ A run has these phases:
 
 1. **Start.** The node is started, and its cluster and its peers are checked.
 2. **Send.** With ``--each``, the node is restarted after a stop, and between cases (restarts.py).
-3. **Verify.** The node is queried, as in any other replay (../runs.py).
+3. **Verify.** The node is queried, as in any other replay (replay/runs.py).
 4. **Closing check.** The last process has to survive a gossip round. If the cases have had fresh nodes, the live test
    takes the place of that round: their members become live, and then go silent (closing_check.py).
 

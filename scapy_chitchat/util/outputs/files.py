@@ -186,6 +186,8 @@ def whole_file(path: FilePath, privacy: Privacy = PRIVATE) -> Iterator[BinaryIO]
             if not is_stream(path):
                 privacy.restrict(file.fileno(), path)
             yield file
+        if not is_stream(path):
+            privacy.check(path, path)
         return
     folder, name = os.path.split(target)
     unfinished = os.path.join(folder, f"_{name[:50]}-{os.urandom(8).hex()}{UNFINISHED}")
@@ -205,6 +207,7 @@ def whole_file(path: FilePath, privacy: Privacy = PRIVATE) -> Iterator[BinaryIO]
     finally:
         with suppress(OSError):
             os.unlink(unfinished)
+    privacy.check(path, path)
 
 
 def _rename_target(path: FilePath) -> str | None:

@@ -36,7 +36,7 @@ class HeldText:
         return self._delivered < os.fstat(self._memory.fileno()).st_size
 
     def deliver_some(self) -> bool:
-        """Write as much as can't block, after a short wait for room. Return True if the reader has taken anything."""
+        """Wait briefly for room, and write what fits. Return True if the reader has taken anything."""
         unread = self._unread_bytes()
         if not wait_until_ready(self._output, 0.1, to_write=True):
             return self._unread_bytes() != unread  # a pipe only has room again once a whole page has been read

@@ -10,12 +10,11 @@ Network shares and mounted buckets may refuse or ignore chmod and chown, so neit
 import os
 import stat
 import warnings
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from scapy_chitchat.util.accounts import Account, effective_user, sudo_account
 from scapy_chitchat.util.text import one_line
@@ -90,13 +89,19 @@ class Privacy:
             is_in_as_owner = os.getuid() == 0 and os.geteuid() != 0
             if is_in_as_owner and isinstance(error, PermissionError):
                 raise  # so that it tries again as root
-        shown = one_line(os.fspath(name))
-        if _is_public(file):
-            warn = self.warn or partial(_warn_script, os.path.dirname(name) or os.curdir)
-            warn(f"other users can read {shown}, and we can't change that: run chmod o-r on it")
-        elif was_shared and self.warn:
-            self.warn(f"{shown} is private now: to keep sharing it, use its group or an ACL")
+        if was_shared and self.warn and not _is_public(file):
+            self.warn(f"{one_line(os.fspath(name))} is private now: to keep sharing it, use its group or an ACL")
         self._give_to_owner(file)
+
+    def check(self, name: _Path, *outputs: _Path | int) -> None:
+        """Warn under this ``name`` if other users can read one of these files, or a file in one of these folders.
+
+        A script may treat the warning as an error, so call this once the output is complete, if it ever will be.
+        """
+        if self.is_private and hasattr(os, "getuid") and any(map(_has_public_file, outputs)):
+            warn = self.warn or partial(warnings.warn, skip_file_prefixes=(f"{Path(__file__).parents[2]}{os.sep}",))
+            command = "chmod -R o-r" if os.path.isdir(name) else "chmod o-r"
+            warn(f"other users can read {one_line(os.fspath(name))}, and we can't change that: run {command} on it")
 
     def _give_to_owner(self, file: _Path | int) -> None:
         with suppress(OSError):
@@ -117,6 +122,8 @@ class Privacy:
 
 PRIVATE = Privacy()
 PUBLIC = Privacy(is_private=False)
+CHECKED_LATER = Privacy(warn=lambda _: None)
+"""For the many files of one result. Whoever reports that result calls ``check`` for all of them."""
 LIVE = Privacy(is_for_caller=False)
 """A live capture belongs to the user that it switches to."""
 
@@ -126,35 +133,12 @@ def for_command(warn: Callable[[str], None]) -> Privacy:
     return Privacy(may_switch_user=True, warn=warn)
 
 
-class _PublicOutputWarning(UserWarning):
-    folder = ""
-    """The folder that the output is in."""
-
-
-def _warn_script(folder: str, text: str) -> None:
-    warning = _PublicOutputWarning(text)
-    warning.folder = folder
-    package = Path(__file__).parents[2]
-    warnings.warn(warning, skip_file_prefixes=(f"{package}{os.sep}",))
-
-
-@contextmanager
-def warning_once_per_folder(warn: Callable[[str], None]) -> Iterator[None]:
-    """Replace a script's warnings about public files with one call to ``warn`` per folder, for a command with many."""
-    show_in_python = warnings.showwarning
-    folders = set()
-
-    def show(message: Warning | str, *details: Any, **more: Any) -> None:
-        if not isinstance(message, _PublicOutputWarning):
-            show_in_python(message, *details, **more)
-        elif message.folder not in folders:
-            folders.add(message.folder)
-            shown = one_line(message.folder)
-            warn(f"other users can read the files in {shown}, and we can't change that: run chmod -R o-r on it")
-
-    with warnings.catch_warnings(action="always", category=_PublicOutputWarning):
-        warnings.showwarning = show
-        yield
+def _has_public_file(output: _Path | int) -> bool:
+    with suppress(OSError):  # it may not exist
+        if isinstance(output, int) or not os.path.isdir(output):
+            return _is_public(output)
+        return _is_public(output) and any(map(_has_public_file, Path(output).iterdir()))
+    return False
 
 
 def _is_public(file: _Path | int) -> bool:

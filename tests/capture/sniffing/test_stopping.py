@@ -45,9 +45,9 @@ def read_all(pipe, chunks, pause):
 
 
 @contextmanager
-def sniffing(*options, command=COMMAND, user="root"):
+def sniffing(*options, command=COMMAND, user="root", stdout=subprocess.PIPE):
     words = [*command, "sniff", "-i", "lo", "--port", "7280", "--user", user, *options]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+    with subprocess.Popen(words, stdout=stdout, stderr=subprocess.PIPE, bufsize=0) as process:
         try:
             assert any(b"listening" in line for line in process.stderr)
             yield process
@@ -83,7 +83,8 @@ def test_signal_at_a_random_moment_saves_every_frame_and_loses_no_text_in_silenc
         thread = generator.choice(sorted(os.listdir(f"/proc/{process.pid}/task")))
         os.kill(int(thread), getattr(signal, name))  # Linux prefers the thread that we name
         if reader == "blocked" and name == "SIGINT" and not has_file:  # that waits for the reader
-            time.sleep(1.2)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(3)  # on a busy machine, an earlier Ctrl-C could be taken for a repeat of the first
             process.send_signal(signal.SIGINT)
         code = process.wait(TIMEOUT)
         reading.run() if reader == "blocked" else reading.join()
@@ -91,6 +92,7 @@ def test_signal_at_a_random_moment_saves_every_frame_and_loses_no_text_in_silenc
     lines = [json.loads(line) for line in b"".join(chunks).splitlines()]
     unread = re.search(rb"(\d+) frames? (saved, but )?not read", errors)
     assert (len(lines) + (int(unread[1]) if unread else 0) < count) == (LOST in errors)
+    assert errors.count(LOST) <= 1
     assert code == (LOST in errors and not has_file)
     assert not has_file or count_saved(tmp_path / "saved") == count
 
@@ -119,6 +121,18 @@ def test_reader_that_takes_one_byte_at_a_time_is_not_idle(tmp_path):
             process.stdout.read(1)
             time.sleep(0.05)
         assert len(process.stdout.readall().splitlines()) == 5
+
+
+def test_ctrl_c_shows_every_message_on_a_slow_terminal():
+    terminal, output = os.openpty()
+    with sniffing("--json", stdout=output) as process, open(terminal, "rb", buffering=0) as screen:
+        os.close(output)
+        send(20)
+        process.send_signal(signal.SIGINT)
+        chunks = []
+        with suppress(OSError):  # the terminal has been closed
+            read_all(screen, chunks, 0.03)
+        assert (b"".join(chunks).count(b"\n"), process.wait(TIMEOUT)) == (20, 0)
 
 
 def test_second_ctrl_c_only_waits_for_the_file(tmp_path):
@@ -178,7 +192,7 @@ def test_sigterm_ends_python_m_while_standard_error_is_blocked():
             while True:
                 os.write(filler, bytes(4096))
         os.close(filler)
-        await_blocked(process)
+        wait_until(lambda: any("memfd" in str(path.resolve()) for path in Path(f"/proc/{process.pid}/fd").iterdir()))
         process.terminate()
         assert process.wait(TIMEOUT) in (0, 130)
 

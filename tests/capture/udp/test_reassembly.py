@@ -266,7 +266,7 @@ def test_last_fragment_that_ends_before_known_bytes_drops_the_packet(fragments):
 
 def test_on_loss_gets_the_first_fragment_and_the_time_of_each_lost_packet(fragments):
     losses = []
-    fragments.reassembler.on_loss = lambda first_fragment, time: losses.append((first_fragment, time))
+    fragments.reassembler.on_loss = lambda first_fragment, time, _: losses.append((first_fragment, time))
     fragments.add(0, A, packet=1, time=5)
     fragments.add(8, B, packet=2, time=6)
     fragments.finish()

@@ -176,7 +176,9 @@ def test_key_filter_keeps_messages_with_a_matching_key(all_messages, short_captu
 
 def test_key_filter_prints_matching_operations_below_the_message(short_capture):
     _message, operation = read_lines("--key", "key-1", "--node", "node-0", "--count", 1, short_capture)
-    assert operation == '        node-0  key-1 = "shard{"a":1}hééqueue="  version 2  Set'
+    assert (
+        operation == '        node-0  key-1 = "shard{"a":1}hééqueue="  version 2  Set  generation 2023-11-14 22:13:20Z'
+    )
 
 
 def test_key_and_node_must_match_the_same_delta_section():
@@ -184,7 +186,7 @@ def test_key_and_node_must_match_the_same_delta_section():
     for node_filter in ([], ["--node", "b"]):
         message, operation = read_lines("--key", "y", *node_filter, capture)
         assert " 10.0.0.2:7280  Ack " in message
-        assert operation.split() == ["b", "y", "=", '"2"', "version", "2", "Set"]
+        assert operation.split()[:-2] == ["b", "y", "=", '"2"', "version", "2", "Set"]
     assert read_lines("--key", "y", "--node", "a", capture) == []
 
 

@@ -132,7 +132,7 @@ def state_output():
     feed = EngineFeed(cluster, diagnosis)
     feed.take_all(read_messages(QUICKWIT))
     (state,) = cluster.at()
-    (members,) = members_by_cluster(diagnosis.assess(), feed).values()
+    (members,) = members_by_cluster(diagnosis.assess().clusters, feed).values()
 
     def state_output(options, columns):
         def show():

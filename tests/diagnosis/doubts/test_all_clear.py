@@ -33,13 +33,13 @@ def facts_with(node):
         pytest.param({"since": 3}, "all 4 current members were live at the end", id="one joined early on"),
     ],
 )
-def test_proof_counts_the_members_that_are_live_at_the_end(life, expected):
-    assert proof([facts_with(lifetime("a", **life))]) == expected
+def test_proof_only_says_throughout_if_nobody_joined_or_left(life, expected):
+    assert proof([facts_with(lifetime("a", **life))], int(expected.split()[1])) == expected
 
 
 def test_proof_only_claims_readiness_for_the_end():
     quickwit = facts_with(lifetime("a"))._replace(is_quickwit=True)
-    assert proof([quickwit]) == "all 4 members were live throughout, and ready at the end"
+    assert proof([quickwit], 4) == "all 4 members were live throughout, and ready at the end"
 
 
 def test_doubts_mentions_a_silence_that_is_too_short_for_a_warning():

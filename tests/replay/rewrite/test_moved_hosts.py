@@ -36,15 +36,16 @@ def on_loopback(path):
 
 def test_value_gets_the_address_of_its_member(capture):
     path = capture([("grpc", "[fd00::1]:7281"), ("uri", "http://[FD00:0::1]/a")], member="[fd00::1]:7280")
-    assert on_loopback(path) == [("grpc", "127.1.0.3:7281"), ("uri", "http://127.1.0.3/a")]
+    host = LoopbackAddresses().instead_of("[fd00::1]:7280").removesuffix(":7280")
+    assert on_loopback(path) == [("grpc", f"{host}:7281"), ("uri", f"http://{host}/a")]
 
 
 def test_different_hosts_stay_different_and_move_once(capture):
     path = capture([("lag db-1:5432", "http://db-2"), ("lag db-2:5432", "10.0.0.1,localhost:80"), ("host", "db-1")])
     assert on_loopback(path) == [
-        ("lag 127.1.0.3:5432", "http://127.1.0.4"),
-        ("lag 127.1.0.4:5432", "127.1.0.1,localhost:80"),
-        ("host", "127.1.0.3"),
+        ("lag 127.78.18.166:5432", "http://127.59.197.101"),
+        ("lag 127.59.197.101:5432", "127.1.0.1,localhost:80"),
+        ("host", "127.78.18.166"),
     ]
 
 

@@ -2,6 +2,7 @@
 """Tests for rewriting messages: their cluster ID, node IDs, addresses, heartbeats, generations and protocol version."""
 
 import pickle
+import random
 from collections import Counter
 from itertools import islice
 from unittest.mock import Mock
@@ -11,10 +12,14 @@ from msgspec import structs
 
 from scapy_chitchat import decode, encode, findings, read_messages
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.records.sections import digest_of, named_nodes
 from scapy_chitchat.replay import LoopbackAddresses, Messages, Rewriting
 from scapy_chitchat.replay.rewrite import canonical_address, parse_address_mapping, parse_mapping
 from scapy_chitchat.replay.rewrite.rewriter import RewriteError, Rewriter, new_generation_id
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from tests.support import PCAPS
+from tests.support.commands import output_of
 from tests.support.replaying import MEMBER_ID, ack_with_keys, joined_acks, member_entry, member_syn, write_messages
 
 DIGEST = (
@@ -223,7 +228,7 @@ def test_address_uses_the_most_specific_mapping_and_keeps_the_port_by_default(ol
 def test_address_mapped_to_itself_is_not_moved_to_loopback():
     rewriting = Rewriting(addresses={"10.0.0.1": "10.0.0.1"}, loopback=LoopbackAddresses())
     assert rewriting.address("10.0.0.1:8") == "10.0.0.1:8"
-    assert rewriting.address("10.0.0.2:8") == "127.1.0.1:8"
+    assert rewriting.address("10.0.0.2:8") == "127.1.0.2:8"
 
 
 def test_loopback_also_moves_the_endpoints_of_packets():
@@ -235,10 +240,11 @@ def test_loopback_addresses_are_distinct_and_stable():
     expected = {
         "10.0.0.1:1": "127.1.0.1:1",
         "10.0.0.1:2": "127.1.0.1:2",
-        "10.0.0.2:1": "127.1.0.3:1",
-        "[fd00::1]:1": "127.1.0.4:1",
-        "127.1.0.3:1": "127.1.0.5:1",  # it's a loopback address, but it already stands for 10.0.0.2
-        "0.0.0.0:3": "127.1.0.6:3",
+        "10.0.0.2:1": "127.134.252.242:1",  # its usual address is taken
+        "10.0.0.3:1": "127.1.0.3:1",
+        "[fd00::1]:1": "127.238.47.173:1",
+        "127.1.0.3:1": "127.79.0.3:1",  # it's a loopback address, but it already stands for 10.0.0.3
+        "0.0.0.0:3": "127.205.0.0:3",
     }
     assert {old: loopback.instead_of(old) for old in expected} == expected
     assert {old: loopback.instead_of(old) for old in reversed(expected)} == expected
@@ -300,3 +306,26 @@ def test_new_generations_keep_their_order_in_every_pass_if_the_newer_one_is_seen
         newer, older = (rewriter.new_id(MEMBER_ID._replace(generation_id=old)) for old in (NOW - 5, NOW - 600))
         assert older.generation_id < newer.generation_id
         rewriter.next_pass()
+
+
+@pytest.mark.parametrize("path", sorted(PCAPS.glob("*.pcap*")), ids=lambda path: path.name)
+def test_any_selection_of_frames_gives_each_member_the_same_loopback_address(path):
+    originals = sorted(
+        {member.gossip_advertise_addr for sent in read_messages(path) for member in named_nodes(sent.message)}
+    )
+    generator = random.Random(path.name)
+    moved = set()
+    for _ in range(20):
+        loopback = LoopbackAddresses(["127.0.0.1"])
+        moved |= {
+            (old, loopback.instead_of(old)) for old in generator.sample(originals, generator.randint(1, len(originals)))
+        }
+    assert len(moved) == len(dict(moved)) == len({new for _, new in moved})
+
+
+def test_two_parts_of_a_capture_get_the_same_loopback_addresses(tmp_path):
+    members = []
+    for part in ("1-30", "91-120"):
+        output_of("replay", "--to-loopback", "--frame", part, "-w", tmp_path / part, PCAPS / "quickwit-healthy.pcap.gz")
+        members.append({id_of(node) for sent in read_messages(tmp_path / part) for node in digest_of(sent.message)})
+    assert members[0] == members[1]

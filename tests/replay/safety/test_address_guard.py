@@ -77,7 +77,7 @@ def test_allow_remote_sends_remote_members_unchanged(run_replay):
 
 def test_to_loopback_replaces_remote_addresses_so_nothing_is_skipped(run_replay):
     result, addresses = run_replay([LOCAL_SYN, REMOTE_SYN], "--to-loopback")
-    assert addresses == {MEMBER_ID.gossip_advertise_addr, "127.1.0.1:7280"}
+    assert addresses == {MEMBER_ID.gossip_advertise_addr, "127.149.2.7:7280"}
     assert (result.returncode, result.stderr) == (0, "")
 
 

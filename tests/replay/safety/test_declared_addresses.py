@@ -158,7 +158,7 @@ def test_to_loopback_replaces_a_remote_address(place, tmp_path):
 
     rewritten = [captured.message for captured in read_messages(output)]
     advice = place.advice("Rewriter.rewrite", "scapy_chitchat/replay/rewrite/rewriter.py")
-    assert rewritten == [decode(place.message("127.1.0.1"))], advice
+    assert rewritten == [decode(place.message("127.149.2.7"))], advice
 
 
 @every_place

@@ -33,4 +33,4 @@ def test_to_node_accepts_its_address_as_a_string(capture_path, udp_receiver):
 
 
 def test_loopback_addresses_skips_a_taken_address_given_with_a_port():
-    assert LoopbackAddresses(["127.1.0.1:7280"]).instead_of("10.0.0.1:7280") == "127.1.0.2:7280"
+    assert LoopbackAddresses(["127.1.0.1:7280"]).instead_of("10.0.0.1:7280") == "127.89.223.209:7280"

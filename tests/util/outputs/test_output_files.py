@@ -12,7 +12,6 @@ from unittest.mock import Mock
 import pytest
 
 from scapy_chitchat.util.outputs.files import is_standard_output, naming, open_output, whole_file, write_whole
-from scapy_chitchat.util.outputs.privacy import PRIVATE
 from tests.support.folders import file_size_limit
 from tests.support.systems import IS_ROOT, needs_linux, needs_unix
 
@@ -192,11 +191,12 @@ def test_naming_adds_the_path_only_to_errors_without_a_file_name(filename, expec
 
 
 @needs_unix("file modes")
-def test_script_only_gets_a_warning_if_its_output_stays_public(old_file, monkeypatch):
+def test_script_only_gets_a_warning_if_its_output_stays_public_and_keeps_the_output(old_file, monkeypatch):
     old_file.chmod(0o644)
     with warnings.catch_warnings(action="error"):
-        PRIVATE.restrict(old_file, old_file)
+        write_whole(old_file, b"private")
     old_file.chmod(0o644)
     monkeypatch.setattr(os, "chmod", Mock(side_effect=OSError(errno.EROFS, "refused")))
-    with pytest.warns(UserWarning, match="other users can read"):
-        PRIVATE.restrict(old_file, old_file)
+    with warnings.catch_warnings(action="error"), pytest.raises(UserWarning, match="other users can read"):
+        write_whole(old_file, b"public")
+    assert old_file.read_bytes() == b"public"
