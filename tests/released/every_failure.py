@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.reports.junit import as_junit
 from scapy_chitchat.fuzz.reports.report import ReportedFinding
 from scapy_chitchat.fuzz.reports.sarif import as_sarif
 from scapy_chitchat.fuzz.strategies.keys import Deviation
-from scapy_chitchat.fuzz.targets.classifier import _exit, _panic
+from scapy_chitchat.fuzz.targets.classifier import _exit, panic_failure
 
 SAMPLES = Path(__file__).with_name("failures")
 MATCHES = "# matches: "
@@ -33,7 +33,7 @@ LIVES = ("returns", "restarts", "twin", "node-name", "gossip-address")
 
 def _panic_at(place: str, message: str) -> Failure:
     log = f"thread 'main' panicked at {place}:9:\n{message}\n"
-    return _panic(find_panic(log), log, answered=False)
+    return panic_failure(find_panic(log), log, answered=False)
 
 
 def _finding(failure: Failure, **fields: object) -> CampaignFinding:

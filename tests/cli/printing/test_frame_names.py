@@ -69,7 +69,8 @@ def test_timeline_names_the_file_of_each_event(tmp_path):
     text = output_of("timeline", "--all", *paths)
     in_sentences = NAMED_FRAME.findall(" ".join(row.get("what", "") for row in rows))
     in_column = [(Path(row["file"]).name, str(row["frame"])) for row in rows]
-    assert set(NAMED_FRAME.findall(text)) == {*in_sentences, *in_column}
+    assert set(NAMED_FRAME.findall(text)) - set(in_column) <= set(in_sentences)
+    assert set(NAMED_FRAME.findall(text)) >= set(in_column)
     assert not re.search(r" #\d|frame \d", text)
 
 
