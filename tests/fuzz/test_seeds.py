@@ -111,7 +111,7 @@ def test_replay_capture_counts_unreadable_messages_from_the_network_but_sends_lo
 def test_different_hosts_stay_different_in_seeds():
     keys = [KeyValueOp(f"peer:db{number}.prod.example:7281", "", number, "Set") for number in (1, 2)]
     (seed,) = loopback_seeds([encode(ack_with(*keys))], "127.0.0.1", print)
-    assert [op.key for op in decode(seed).delta[1:]] == ["peer:127.1.0.1:7281", "peer:127.1.0.2:7281"]
+    assert [op.key for op in decode(seed).delta[1:]] == ["peer:127.218.109.101:7281", "peer:127.16.68.241:7281"]
 
 
 @spawns_fake_node

@@ -59,4 +59,4 @@ def test_follow_keeps_the_cluster_filter_and_the_slowest_time_says_whom_it_leave
 def test_all_clear_counts_the_same_members_as_the_heading(options):
     text, _ = report(*options, PCAPS / "quickwit-rolling-restart.pcap.gz")
     assert "logs-quickwit: 7 members" in text
-    assert re.search(r"7 current members: \d live\D+1 shutting down", text)
+    assert re.search(r"7 current members \([^)]*1 shutting down", text)

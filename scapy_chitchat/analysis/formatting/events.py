@@ -68,14 +68,14 @@ def _split(event: Event) -> str:
 
 
 def _in_frame(event: Event) -> str:
-    """Return where the message is that an event is about. The event's own frame is the later one that revealed it."""
+    """Return the frame of the message that an event is about. Its own frame is the later one that revealed it."""
     return f" in {event.what}" if event.what else ""
 
 
 def _section(event: Event) -> str:
     return (
-        f"section{_in_frame(event)} from version {event.from_version_excluded}, max_version {event.max_version}, "
-        f"last_gc_version {event.last_gc_version}"
+        f"section from version {event.from_version_excluded}, max_version {event.max_version}, "
+        f"last_gc_version {event.last_gc_version}{_in_frame(event)}"
     )
 
 

@@ -23,7 +23,7 @@ from scapy_chitchat.net.udp import Address
 class LoopbackAddresses:
     """Maps IP addresses to distinct addresses in 127.0.0.0/8, but outside 127.0.0.0/16, where local services listen.
 
-    Each is derived from the original, so a host gets the same one in every replay, unless that is already taken.
+    Each address is derived from the original, so a host gets the same one in every replay, unless it's already taken.
     Loopback addresses stay as they are. IPv6 addresses become IPv4 addresses, because IPv6 only has one for loopback.
     """
 

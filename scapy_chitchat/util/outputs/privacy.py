@@ -94,9 +94,9 @@ class Privacy:
         self._give_to_owner(file)
 
     def check(self, name: _Path, *outputs: _Path | int) -> None:
-        """Warn under this ``name`` if other users can read one of these files, or a file in one of these folders.
+        """Warn about ``name`` if other users can read one of these files, or a file in one of these folders.
 
-        A script may treat the warning as an error, so call this once the output is complete, if it ever will be.
+        A script may treat the warning as an error, so call this after the output is complete, except in a live capture.
         """
         if self.is_private and hasattr(os, "getuid") and any(map(_has_public_file, outputs)):
             warn = self.warn or partial(warnings.warn, skip_file_prefixes=(f"{Path(__file__).parents[2]}{os.sep}",))

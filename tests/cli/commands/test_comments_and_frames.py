@@ -11,7 +11,6 @@ from scapy_chitchat import Chitchat, ChitchatSyn, read_messages
 from scapy_chitchat.capture.generated_cases import is_mutation, place_in_case
 from scapy_chitchat.capture.mutation_labels import key_in
 from scapy_chitchat.capture.origins.frame_numbers import FrameNumbers
-from tests.support import PCAPS
 from tests.support.captures import STORY_PCAP
 from tests.support.commands import json_output_of, output_of, run
 
@@ -62,7 +61,7 @@ def test_event_about_one_message_names_that_messages_frame():
 
 
 def test_timeline_only_marks_the_old_values_of_an_earlier_generation(tmp_path):
-    output_of("read", "--stats", "--since", "+5.4", "-w", tmp_path / "late", PCAPS / "quickwit-rolling-restart.pcap.gz")
+    output_of("read", "--stats", "--since", "+40", "-w", tmp_path / "late", STORY_PCAP)
     lines = output_of("timeline", "--all", "--kind", "changed", tmp_path / "late").splitlines()
     marked = [line for line in lines if "(earlier)" in line]
     assert marked
