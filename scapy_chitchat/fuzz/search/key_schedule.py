@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides which deviations are tested next, and remembers how far each one has come.
 
-Each deviation goes through a series of *stages*, which are tests with longer and longer waits.
+Each deviation goes through a series of *stages*, which are tests with longer waits or fewer other members.
 
 The first failure in a test hides all the others, and deviations that resemble a known culprit would mostly just trigger
 its bug again. So we *defer* them, one *family* at a time. If the culprit had too small a number in the field ``cores``
@@ -17,12 +17,15 @@ families just get their turn later. Those in the first two *wait for a fix*: onc
 again if there is nothing else to do.
 """
 
+import math
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from operator import attrgetter
 from typing import NamedTuple
 
-from scapy_chitchat.fuzz.strategies.deviations import RANDOM_PART, Deviation
+from scapy_chitchat.fuzz.search.open_failures import field_of
+from scapy_chitchat.fuzz.strategies.deviations import PLAIN, RANDOM_PART, UNLIKELY, Deviation, Side
 
 
 class Stage(IntEnum):
@@ -34,8 +37,15 @@ class Stage(IntEnum):
     """A full life cycle, for an application that reacts at once."""
     TIMER = 2
     """A full life cycle, for an application that polls its members every few seconds."""
-    SLOW = 3
+    APART = 3
+    """The members all deviate in the same field, so none can outrank the others through another one. They don't die."""
+    SLOW = 4
     """A full life cycle on a fresh node, for the slowest application that we support."""
+    LEADING = 5
+    """One likely deviation on a fresh node, in members that are meant to become the leader. They don't die."""
+
+
+_SIDES: tuple[Side, ...] = "before", "after"
 
 
 _Family = tuple[str, str | None, str | None]
@@ -64,6 +74,8 @@ class Schedule:
         """Has an entry for each deviation that is still waiting."""
         self._dropped: set[Deviation] = set()
         self._deferred_families: set[_Family] = set()
+        self._leading_tests: Counter[str] = Counter()
+        """How many tests each key has passed in the LEADING stage."""
 
     # --- what is waiting ---
 
@@ -72,12 +84,19 @@ class Schedule:
         """The deviations that haven't been through all stages yet, not counting random ones."""
         return [deviation for deviation in self._next_stage if deviation.part != RANDOM_PART]
 
-    def waiting_for(self, stage: Stage) -> int:
-        """Return how many deviations have yet to pass a stage, not counting those that wait for a fix."""
-        if stage not in self._stages:
-            return 0
-        planned = [deviation for deviation in self.unfinished if not self.resembles_culprit(deviation)]
-        return sum(self._next_stage[deviation] <= stage for deviation in planned)
+    def tests_left(self, stage: Stage, max_members: int) -> int:
+        """Return how many more tests a stage needs, not counting the deviations that wait for a fix."""
+        group_sizes: Counter[object] = Counter()
+        for deviation in self.unfinished:
+            is_ahead = self._next_stage[deviation] <= stage and stage in self._stages_for(deviation)
+            if is_ahead and not self.resembles_culprit(deviation):
+                group_sizes[_group_in(stage, deviation)] += 1
+        return sum(math.ceil(size / max_members) for size in group_sizes.values())
+
+    @property
+    def has_tested_leaders(self) -> bool:
+        """True if the LEADING stage is complete."""
+        return bool(self._leading_tests) and not self.tests_left(Stage.LEADING, 1)
 
     def next_test(
         self, max_members: int, is_held: Callable[[Deviation], bool], *, include_deferred: bool
@@ -99,7 +118,20 @@ class Schedule:
         best = min(priorities.values())
         chosen = [deviation for deviation, priority in priorities.items() if priority == best]
         chosen.sort(key=attrgetter("rank", "turn"))
-        return best.stage, chosen[:max_members]
+        first = chosen[0]
+        if best.stage is Stage.LEADING:
+            first = min(chosen, key=lambda deviation: self._leading_tests[deviation.key])  # the keys take turns
+        group = _group_in(best.stage, first)
+        return best.stage, [deviation for deviation in chosen if _group_in(best.stage, deviation) == group][
+            :max_members
+        ]
+
+    def leaders_for(self, deviation: Deviation) -> list[Deviation]:
+        """Return the members that show a deviation in the LEADING stage."""
+        # PLAIN has the first turn. If the node can't cope with a plain leader, no value must be blamed for that.
+        sides = [side for side in _SIDES if PLAIN._replace(sorts=side) not in self._dropped]
+        leaders = [deviation._replace(sorts=side) for side in sides]
+        return [leader for leader in leaders if leader not in self._dropped]
 
     def _priority(self, deviation: Deviation) -> _Priority:
         stage = self._next_stage[deviation]
@@ -127,17 +159,22 @@ class Schedule:
             if deviation not in self._dropped:
                 self._start_at_first_stage(deviation)
 
-    def skip_joining(self) -> None:
-        """Leave out the JOINING stage from now on."""
-        self._stages = [stage for stage in self._stages if stage is not Stage.JOINING]
-        joining = [deviation for deviation, stage in self._next_stage.items() if stage is Stage.JOINING]
-        self.advance(joining, passed=Stage.JOINING)
+    def skip(self, skipped: Stage) -> None:
+        """Leave out a stage from now on."""
+        self._stages = [stage for stage in self._stages if stage is not skipped]
+        self.advance([deviation for deviation, stage in self._next_stage.items() if stage is skipped], passed=skipped)
 
     def _start_at_first_stage(self, deviation: Deviation) -> None:
-        stages = self._stages
-        if deviation.is_later or deviation.life:  # a key listener has nothing to see when these members join
-            stages = [stage for stage in stages if stage is not Stage.JOINING]
-        self._next_stage[deviation] = stages[0]
+        self._next_stage[deviation] = self._stages_for(deviation)[0]
+
+    def _stages_for(self, deviation: Deviation) -> list[Stage]:
+        joins_with_it = not (deviation.is_later or deviation.life)
+        applies = {
+            Stage.JOINING: joins_with_it,  # otherwise, a key listener has nothing to see yet
+            Stage.APART: bool(deviation.key),
+            Stage.LEADING: joins_with_it and not deviation.name and deviation.rank < UNLIKELY,
+        }
+        return [stage for stage in self._stages if applies.get(stage, True)]
 
     def mark_sent(self, deviations: Iterable[Deviation]) -> None:
         """Record that these deviations have been in a test, whatever its result."""
@@ -145,8 +182,10 @@ class Schedule:
 
     def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
         """Move deviations on to the stage after the one that they ``passed``. After the last one, they are finished."""
-        later_stages = [stage for stage in self._stages if stage > passed]
         for deviation in deviations:
+            if passed is Stage.LEADING:
+                self._leading_tests[deviation.key] += 1
+            later_stages = [stage for stage in self._stages_for(deviation) if stage > passed]
             if not later_stages:
                 self._next_stage.pop(deviation, None)
             elif deviation in self._next_stage:
@@ -186,9 +225,18 @@ class Schedule:
         return len(self._deferred_families.intersection(_families(deviation)))
 
 
+def _group_in(stage: Stage, deviation: Deviation) -> object:
+    """Return a value that is equal for the deviations that may share a test in a stage."""
+    if stage is Stage.LEADING:
+        return deviation
+    if stage is Stage.APART:
+        return field_of(deviation._replace(life=""))  # kinds of life don't get a test each
+    return None
+
+
 def _families(deviation: Deviation) -> tuple[_Family, ...]:
-    """Return the families that a deviation belongs to, from narrow to wide. An unusual life doesn't have any."""
-    if deviation.life:
+    """Return the families that a deviation belongs to, from narrow to wide. Only a wrong key or value has any."""
+    if deviation.life or not deviation.key:
         return ()
     key, part, fault = deviation.key, deviation.part, deviation.fault
     return (key, part, fault), (key, part, None), (key, None, fault), (key, None, None)

@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.idle_control import HEADROOM, with_margin
 from scapy_chitchat.fuzz.search.bisection import first_culprit
 from scapy_chitchat.fuzz.search.life_cycle import dying_heartbeats, seconds_until_dead
-from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT_AFTER_DEATH
+from scapy_chitchat.fuzz.search.member_tests import SHORT_TIMER_WAIT
 from scapy_chitchat.fuzz.search.shared_node import DistinctMember, SharedNode, batches, distinct_members
 from scapy_chitchat.fuzz.search.step_watcher import repeat_patience
 from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
@@ -38,7 +38,7 @@ _HEARTBEATS_TO_LIVE = 3
 _LISTENER_WAIT = 0.05
 """Seconds between storing the members and their first heartbeats. A node soon forgets a member that is never live."""
 
-_REACTION = QUICK_WAIT_AFTER_DEATH
+_REACTION = SHORT_TIMER_WAIT
 """Seconds for the application to react once chitchat has noticed a change. This allows for a timer of one second."""
 
 _UNEXPLAINED = "the node stopped during the live test, and no single case was confirmed as the cause"
@@ -106,6 +106,7 @@ class LiveTestRunner:
                 return
             self._require_own_round(given)
             test.survived += self._live_members
+            test.has_shared_nodes |= batch[0].case is not batch[-1].case
             test.never_live += len(given.max_versions) - self._live_members
 
     def _find_culprit(self, batch: list[DistinctMember]) -> None:

@@ -29,9 +29,9 @@ because what a step changes stays visible during the next one. Making it longer 
 TIMER_WAIT_AFTER_LIVE = 5.2
 """Replaces TIMER_WAIT after the LIVE step, so that a 5 s timer fires before the next step changes any keys."""
 
-QUICK_WAIT_AFTER_DEATH = 1.2
-"""The shortest wait after DEATH when we repeat a failure at that step. We don't know exactly when a node considers the
-members dead, so a lag of 0 doesn't rule out a timer. This allows for one that fires every second."""
+SHORT_TIMER_WAIT = 1.2
+"""Allows for a timer that fires every second. It's also the shortest wait after DEATH when we repeat a failure at that
+step: we don't know exactly when a node considers the members dead, so a lag of 0 doesn't rule out a timer."""
 
 LAG_MARGIN = 2
 """To reproduce a failure, wait this many times as long as it took to appear. On average a timer is half over when a
@@ -43,7 +43,7 @@ AGE_TOLERANCE = 1.0
 
 def death_wait_for(failed_step: LifeStep) -> float:
     """Return the ``death_wait`` for a quick test that repeats a failure at this step."""
-    return QUICK_WAIT_AFTER_DEATH if failed_step is LifeStep.DEATH else 0.0
+    return SHORT_TIMER_WAIT if failed_step is LifeStep.DEATH else 0.0
 
 
 class NewKeysError(Exception):

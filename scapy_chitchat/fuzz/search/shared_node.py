@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Puts the members that many cases have stored on one node, because a life takes too long to give each its own.
+"""Puts the members that many cases have stored on a few nodes, because a life takes too long to give each its own.
 
 A sweep's cases all have the same members, mostly unchanged. So each state of a member is only tested once, under a name
 of its own. If it refers to another member of its case, that one comes along.
+
+An application may only read the members that have the highest value of some key, such as an epoch. They would hide all
+changes to other keys, so each mutated key gets a life of its own.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
 from typing import NamedTuple
 
+from scapy_chitchat.capture.generated_cases import IPV6_ADDRESS
+from scapy_chitchat.capture.mutation_labels import is_label, key_in
 from scapy_chitchat.fuzz.strategies.keys import Update, member_ids, packed
 from scapy_chitchat.fuzz.strategies.references import names_in, node_renamer
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
@@ -18,6 +24,9 @@ from scapy_chitchat.replay.spawned.live_test import StoredCase, StoredKey, Store
 
 MAX_DIGEST_BYTES = 24 * 1024
 """How much of a node's digest the members may fill. chitchat panics if its digest leaves no room for a delta."""
+
+MAX_LIVES = 10
+"""Each life takes about five seconds, so beyond this number, several keys share one."""
 
 _ENTRY_OVERHEAD = 45
 """The size of a digest entry without the member's name, and with room for the number that we may add to that."""
@@ -48,7 +57,30 @@ def distinct_members(cases: Iterable[StoredCase]) -> list[DistinctMember]:
     return list(distinct.values())
 
 
-def batches(members: Iterable[DistinctMember], node: ChitchatId) -> Iterator[list[DistinctMember]]:
+def batches(members: Sequence[DistinctMember], node: ChitchatId) -> Iterator[list[DistinctMember]]:
+    """Divide the members among lives. The first case has to be the closest to the message, and gets one to itself."""
+    closest = members[0].case
+    real_keys = {(member.id.node_id, key) for member in closest.members for key in member.keys}
+    groups: dict[object, list[DistinctMember]] = {}
+    for distinct in members:
+        if distinct.case is not closest:
+            groups.setdefault(_mutated_key(distinct.case, real_keys), []).append(distinct)
+
+    yield from _fitting([distinct for distinct in members if distinct.case is closest], node)
+    lives = MAX_LIVES - 1
+    for first in range(min(len(groups), lives)):
+        yield from _fitting(chain(*islice(groups.values(), first, None, lives)), node)
+
+
+def _mutated_key(case: StoredCase, real_keys: set[tuple[str, StoredKey]]) -> object:
+    """Return a value that is equal for the cases that mutate the same key. A classic pcap file has no labels."""
+    if is_label(case.comment):
+        return key_in(case.comment)
+    missing = real_keys - {(member.id.node_id, key) for member in case.members for key in member.keys}
+    return frozenset(stored.key for _, stored in missing)
+
+
+def _fitting(members: Iterable[DistinctMember], node: ChitchatId) -> Iterator[list[DistinctMember]]:
     """Divide the members among as few nodes as their digests allow."""
     batch: list[DistinctMember] = []
     shared = SharedNode(node, node.gossip_advertise_addr)
@@ -63,7 +95,7 @@ def batches(members: Iterable[DistinctMember], node: ChitchatId) -> Iterator[lis
 
 
 class SharedNode:
-    """The members for one run of ``node``. They all advertise ``address``."""
+    """The members for one run of ``node``. They all advertise ``address``, unless they have IPV6_ADDRESS."""
 
     def __init__(self, node: ChitchatId, address: str) -> None:
         self.digest_bytes = 0
@@ -103,7 +135,8 @@ class SharedNode:
             avoided = names_in("\n".join(f"{key} {value}" for key, value, _ in member.keys), old)
             name = next(new for new, _, _ in spare_ids if new not in self._names and new not in avoided)
         self._names.add(name)
-        return ChitchatId(name, old.generation_id, self._address)
+        address = IPV6_ADDRESS if old.gossip_advertise_addr == IPV6_ADDRESS else self._address
+        return ChitchatId(name, old.generation_id, address)
 
 
 def _renamed(stored: StoredKey, renamings: Sequence[tuple[ChitchatId, ChitchatId]]) -> StoredKey:

@@ -6,19 +6,23 @@
     JOINING    the node starts quickly      none
     QUICK      always                       QUICK_WAIT, or up to TIMER_WAIT if there is no case limit
     TIMER      the run has no case limit    TIMER_WAIT
+    APART      JOINING and TIMER are        SHORT_TIMER_WAIT
     SLOW       the campaign is patient      SLOWEST
+    LEADING    TIMER is                     SHORT_TIMER_WAIT
 
-If we can't restart the node, we only use the last of the stages that apply. Such a node keeps every member that it has
+If we can't restart the node, we only use QUICK, TIMER or SLOW. Such a node keeps every member that it has
 ever seen, so each deviation gets just one test, the most thorough one.
 """
 
 import math
+from collections.abc import Sequence
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.member_player import Player
-from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, TIMER_WAIT, Test
+from scapy_chitchat.fuzz.search.member_tests import QUICK_WAIT, SHORT_TIMER_WAIT, TIMER_WAIT
 from scapy_chitchat.fuzz.search.tester import Tester
+from scapy_chitchat.fuzz.strategies.deviations import Deviation
 
 MAX_WITHOUT_RESTART = 200
 """The most deviations for a node that we can't restart. More would test it better, but it keeps every member."""
@@ -45,6 +49,11 @@ class StagePolicy:
             stages.append(Stage.TIMER)
         if is_patient:
             stages.append(Stage.SLOW)
+        if can_restart and not self._has_case_limit:
+            stages.append(Stage.LEADING)
+            if player.is_start_quick:
+                stages.append(Stage.APART)
+        stages.sort()
 
         limit = math.inf if max_deviations is None else max_deviations
         if not can_restart:
@@ -61,14 +70,14 @@ class StagePolicy:
             return standard_wait(Stage.TIMER)  # assume a timer until a failure shows that the application is quicker
         return max(QUICK_WAIT, self._tester.usual_wait)
 
-    def record_pass(self, stage: Stage, test: Test) -> None:
+    def record_pass(self, stage: Stage, deviations: Sequence[Deviation], wait: float) -> None:
         """Move the deviations of a test that has passed on to their next stage."""
         if stage is Stage.SLOW and self._has_case_limit:
             self.schedule.drop(self.schedule.sent)  # a run with a case limit only gets one slow test
-        elif stage is Stage.QUICK and test.wait >= standard_wait(Stage.TIMER):
-            self.schedule.advance(test.deviations, passed=Stage.TIMER)  # it waited long enough to count for both
+        elif stage is Stage.QUICK and wait >= standard_wait(Stage.TIMER):
+            self.schedule.advance(deviations, passed=Stage.TIMER)  # it waited long enough to count for both
         else:
-            self.schedule.advance(test.deviations, passed=stage)
+            self.schedule.advance(deviations, passed=stage)
 
 
 def standard_wait(stage: Stage) -> float:
@@ -77,6 +86,8 @@ def standard_wait(stage: Stage) -> float:
         Stage.JOINING: 0.0,
         Stage.QUICK: QUICK_WAIT,
         Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST),
+        Stage.APART: SHORT_TIMER_WAIT,
         Stage.SLOW: waiting.SLOWEST,
+        Stage.LEADING: SHORT_TIMER_WAIT,
     }
     return waits[stage]

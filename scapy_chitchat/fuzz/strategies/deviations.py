@@ -16,7 +16,7 @@ import json
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.fuzz.strategies.differences import difference, quoted
 from scapy_chitchat.fuzz.strategies.life_kinds import LIFE_KINDS, LifeKind, LifeStep
@@ -37,6 +37,12 @@ UNLIKELY = 2
 RANDOM_PART = "drawn"
 """The ``part`` of a deviation whose value is random."""
 
+NAME_PART = "name"
+"""Starts the ``part`` of a deviation that has the real value under a wrong name."""
+
+type Side = Literal["before", "after"]
+"""Where a member's name sorts, compared with all other names."""
+
 _REPLACED_HOSTS = "the fuzzer replaced hosts with loopback addresses"
 _ALMOST_REAL = f"joins with the real keys, except that {_REPLACED_HOSTS}"
 _COMPANION = re.compile(r'which refers to the (?:live |dead )?member ("(?:[^"\\]|\\.)*")[^"]*$')
@@ -50,8 +56,8 @@ class Deviation(NamedTuple):
     value: str | None = None
     """The member's value for that key, or None if the key is missing or gets deleted."""
     name: str = ""
-    """If not empty, the member keeps the real key, and has an extra key with this name. Without a ``key``, it is
-    the member's own name."""
+    """If not empty, the member keeps the real key, and deviates in an extra key with this name. Without a ``key``, it
+    is the member's own name."""
     is_later: bool = False
     """True if the member joins with the real value, and only deviates at the CHANGE step."""
     fault: Fault = "absent"
@@ -64,6 +70,8 @@ class Deviation(NamedTuple):
     """The name of the member's row in LIFE_KINDS. Empty for an ordinary life."""
     turn: int = 0
     """Its position among the deviations with the same part and rank. Sorting by it lets the parts take turns."""
+    sorts: Side | None = None
+    """Set if the member is meant to become the leader, because many applications elect the lowest or highest name."""
 
     @property
     def life_kind(self) -> LifeKind:
@@ -113,20 +121,24 @@ class Deviation(NamedTuple):
         sentence = self._describe_difference(real) or self._describe_rewritten(rewritten) or str(self)
         if reference := self.life_kind.reference:
             sentence += ", " + reference.format(companion=json.dumps(companion, ensure_ascii=False))
+        if self.sorts:
+            sentence += f", with a name that sorts {self.sorts} all others"
         if dies:
             return sentence + self.life_kind.death_suffix
         return sentence
 
     def _describe_difference(self, real: str) -> str:
         """Return a sentence that points out the wrong part of the value, or "" if there is no such part."""
-        if not self.value or self.life_kind.description or self.name:
+        if not self.value or self.life_kind.description or self.value == real:
             return ""
         change = difference(real, self.value)
         if not change:
             return ""
-        key = quoted(self.key, 300)
+        key = quoted(self.name or self.key, 300)
         if self.is_later:
             return f"a member changes the key {key}, so that {change}"
+        if self.name:
+            return f"a member joins with the further key {key}, in which {change}"
         return f"a member joins with the key {key}, in which {change}"
 
     def _describe_rewritten(self, rewritten: Sequence[str]) -> str:
@@ -163,7 +175,7 @@ def describes_plain_member(text: str) -> bool:
     for member in (PLAIN, SECOND_PLAIN):
         if text in (member.described(dies=False), member.described(dies=True)):
             return True
-        if text.startswith(f"{member.life_kind.who} {_ALMOST_REAL}"):
+        if text.startswith(f"{member.life_kind.who} {_ALMOST_REAL}") and not text.endswith(" all others"):
             return True
     return False
 

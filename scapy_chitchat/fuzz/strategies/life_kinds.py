@@ -58,6 +58,8 @@ class LifeKind:
     """It has the node's own node_id, with a higher generation_id."""
     takes_gossip_address: bool = False
     """It has the node's own gossip address."""
+    has_ipv6_address: bool = False
+    """Its gossip address is the IPv6 loopback address."""
     keeps_node_address_in_key: bool = False
     """One of its keys still holds the node's address instead of its own. We simulate one member per such key."""
     has_unusual_name: bool = False
@@ -136,6 +138,11 @@ LIFE_KINDS: dict[str, LifeKind] = {
         takes_gossip_address=True,
         description="a member joins with the real keys and the node's own gossip address",
         subject="a member with the node's address",
+    ),
+    "ipv6-address": LifeKind(
+        has_ipv6_address=True,
+        description="a member joins with the real keys and an IPv6 gossip address",
+        subject="a member with an IPv6 address",
     ),
     "unusual-name": LifeKind(
         has_unusual_name=True,

@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.capture.generated_cases import IPV6_ADDRESS
 from scapy_chitchat.node.probing.view import NodeView
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.results.changes import Changes
@@ -37,8 +38,9 @@ class StoredMember(NamedTuple):
 
     @property
     def state(self) -> object:
-        """A value that is equal for members that only differ in their address, which the live test replaces."""
-        return self.id.node_id, self.id.generation_id, frozenset(self.keys)
+        """A value that is equal for members that only differ in an address that the live test replaces."""
+        keeps_address = self.id.gossip_advertise_addr == IPV6_ADDRESS
+        return self.id.node_id, self.id.generation_id, keeps_address, frozenset(self.keys)
 
 
 @dataclass(eq=False)
@@ -87,6 +89,8 @@ class LiveTest:
         self.progress = Progress.UNFINISHED
         self.survived = 0
         """How many members were seen to be live on a node that still worked after they had gone silent."""
+        self.has_shared_nodes = False
+        """True if some of them were on a node with the members of another case."""
         self.never_live = 0
         """How many members weren't seen to be live, although the node had its rounds."""
         self.cause: Cause | None = None

@@ -17,6 +17,9 @@ from scapy_chitchat.replay.spawned.node import SpawnedNode
 from scapy_chitchat.replay.spawned.restarts import RestartingChannel
 from scapy_chitchat.util.text import counted, without_middle
 
+SHARED_NODES = "they shared nodes, which can hide bugs in code that reads a leader"
+"""Follows the number of simulated members in a summary."""
+
 _MAX_LISTED = 3
 _MAX_KEY_LENGTH = 40
 
@@ -123,8 +126,10 @@ def _live_test_lines(test: LiveTest, *, is_sweep: bool) -> Iterator[Line]:
         yield Line(Kind.UNTESTED, f"{members} weren't tested while live, because the replay ended early")
 
 
-def survival_line(test: LiveTest) -> str:
-    """Return the line of the summary that says how many members the node has survived, or "" if it hasn't."""
+def survival_lines(test: LiveTest) -> Iterator[str]:
+    """Yield the lines of the summary that say how many members the node has survived, if it has."""
     if test.cause or not test.survived:
-        return ""
-    return f"survived    {counted(test.survived, 'member')} that became live and went silent"
+        return
+    yield f"survived    {counted(test.survived, 'member')} that became live and went silent"
+    if test.has_shared_nodes:
+        yield f"            {SHARED_NODES}"

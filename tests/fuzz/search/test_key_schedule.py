@@ -22,4 +22,4 @@ def test_defer_similar_does_not_hold_back_other_parts_of_the_value():
 
     next_test = schedule.next_test(max_members=10, is_held=lambda deviation: False, include_deferred=False)
     assert next_test == (Stage.QUICK, [other_part])
-    assert schedule.waiting_for(Stage.QUICK) == 1
+    assert schedule.tests_left(Stage.QUICK, max_members=1) == 1

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Tests how the members of many cases are put on one node."""
 
+import itertools
 import random
+
+import pytest
 
 from scapy_chitchat import decode
 from scapy_chitchat.fuzz.search.shared_node import MAX_DIGEST_BYTES, SharedNode, batches, distinct_members
@@ -71,3 +74,20 @@ def test_every_key_of_random_cases_arrives_within_the_size_limits():
         assert max(map(len, shared.messages())) <= MAX_DATAGRAM
         arrived += [(op.key, op.value) for data in shared.messages() for op in keys_of(decode(data).delta)]
     assert sorted(arrived) == sorted(key[:2] for case in cases for key in case.members[0].keys)
+
+
+@pytest.mark.parametrize("has_labels", [True, False])
+@pytest.mark.parametrize("key_count", [2, 30])
+def test_closest_case_and_each_mutated_key_get_a_life_of_their_own(key_count, has_labels):
+    real = {f"key{number}": "7" for number in range(key_count)}
+    cases = [StoredCase(members=[member("dave", **real)])]
+    for value, key in itertools.product("012", real):
+        comment = f"delta[1].value = '{value}' (key '{key}') mutation=1" if has_labels else ""
+        cases.append(StoredCase(comment=comment, members=[member("dave", **real | {key: value})]))
+
+    lives = list(batches(distinct_members(cases), NODE))
+    mutated = [{key.key for distinct in life for key in distinct.member.keys if key.value != "7"} for life in lives]
+    assert len(lives) == min(key_count + 1, 10)
+    assert mutated[0] == set()
+    assert sum(map(len, mutated)) == key_count
+    assert sum(map(len, lives)) == len(cases)

@@ -84,9 +84,9 @@ def test_summary_counts_the_members_that_the_node_itself_saw_live_and_leave(obse
     node = observed_node(f"print(*before.keys() - live.keys(), file=open({str(log)!r}, 'a'), flush=True)")
     capture = saved([introduces({"rank": rank}, others=["erin"]) for rank in "1233"])
     result = run("replay", "--each", "--fresh", "--cluster-id", "demo", "--spawn", node, capture)
-    assert "survived    3 members that became live and went silent" in result.stderr
+    assert "survived    3 members that became live and went silent\n            they shared nodes" in result.stderr
     assert (result.returncode, len(result.stdout.splitlines())) == (0, 4)
-    assert sorted(log.read_text().split()) == ["dave", "dave-2", "dave-3"]
+    assert sorted(log.read_text().split()) == ["dave", "dave", "dave-2"]  # the first case has a node to itself
 
 
 def test_a_members_own_address_never_hears_of_the_other_cases(peer, saved):
@@ -176,7 +176,8 @@ def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_r
     adam = introduces({"role": "a", "slots": "0"})
     adam.digest[0].node_id = adam.delta[0].node_id = "adam"
     (tmp_path / "known").write_text("src/bin/job-runner.rs:104\n")
-    capture = saved([introduces({"a": "", "b": ""}), adam])
+    closest = introduces({"role": "a", "slots": "1", "c": ""})
+    capture = saved([introduces({"a": "", "b": ""}), adam, closest])
     _, code, errors = replay(job_runner, capture, "--fresh", "--known", tmp_path / "known", cluster_id="jobs")
     assert errors[1].startswith("frame 2 stopped the node once its member was live: panicked: attempt to divide")
     assert code == 1
@@ -185,7 +186,7 @@ def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_r
 @pytest.mark.long
 def test_failure_that_takes_two_members_is_not_blamed_on_one(observed_node, saved):
     node = observed_node("len(live) > 1 and fail()")
-    _, code, errors = replay(node, saved([introduces({"rank": rank}) for rank in "12"]), "--fresh")
+    _, code, errors = replay(node, saved([introduces({"rank": rank}) for rank in "123"]), "--fresh")
     assert errors[0].startswith("the node stopped during the live test, and no single case")
     assert code == 1
 
