@@ -64,7 +64,7 @@ def mutations(packet: Packet) -> Iterator[Packet]:
 
     Each copy's ``comment`` says what was changed, as in ``delta[2].value = '0' (key 'slots') mutation=260``. Save the
     copies with ``wrpcapng``, which keeps comments. Unless the packet comes from the network, they get the fuzzer's
-    source address.
+    source address. Pass them to Scapy's ``send`` or ``sr`` as a list, because those skip a generator's first packet.
 
     Raises TypeError if ``packet`` is not a packet, and ValueError if it has no valid message or names another machine.
     """

@@ -149,7 +149,7 @@ class _PartialPacket:
         return self.state is _PacketState.ASSEMBLING and list(self.pieces) == [0]
 
     def take_recent(self, now: float) -> list[Piece]:
-        """Remove and return the fragments that have not timed out. The packet must be given up afterwards."""
+        """Remove and return the fragments that have not timed out. The packet must be dropped afterward."""
         recent = [piece for piece in self.pieces.values() if now - piece.time <= FRAGMENT_TIMEOUT]
         for piece in recent:
             del self.pieces[piece.offset]
@@ -202,7 +202,7 @@ captured), the time in seconds since 1970, and the frames of its fragments if th
 
 
 class Reassembler:
-    """Reassembles IP packets from their fragments, and counts those that are complete or given up.
+    """Reassembles IP packets from their fragments, and counts those that are complete or dropped.
 
     When a fragment arrives more than FRAGMENT_TIMEOUT after its packet began, either the sender has reused the
     identification or the timestamp is wrong. We *restart* the packet (give it up and begin a new one) in these cases:

@@ -35,13 +35,13 @@ from scapy_chitchat.util.units import SECOND
 
 _OVERLAP = 120 * SECOND
 """How far ahead of a leaver its replacement may join. If this is too short, slow rollouts look like lost nodes. If
-it is too long, a scale-up excuses a later crash."""
+it is too long, a scale-up hides a later crash."""
 _SHORTAGE_GAP = 120 * SECOND
 """Nodes that leave within this time of each other are part of one shortage. If this is too short, we claim to know
 which of them was replaced. If it is too long, a rollout gets mixed up with an earlier crash."""
 _SAME_AGE = 10 * SECOND
 """Nodes that start within this time were deployed together, so one isn't a replacement for the other. If this is too
-short, a node's sibling excuses its crash. If it is too long, a node that fails at once seems to have no successor."""
+short, a node's sibling hides its crash. If it is too long, a node that fails at once seems to have no successor."""
 _DISCOVERY_TIME = 10 * SECOND
 """How long a new node may take to appear in the capture. If it took longer, we assume that it predates the capture."""
 
@@ -190,7 +190,7 @@ class _Matcher:
         if not self._shortages:
             self._spares.append(joiner)
             return
-        # Use the latest shortage, or else a rollout would excuse a much earlier crash. Within a shortage, we assume
+        # Use the latest shortage, or else a rollout would hide a much earlier crash. Within a shortage, we assume
         # that nodes are replaced in the order in which they left.
         latest = self._shortages[-1]
         self._successor_of[latest.unmatched.popleft()] = joiner
@@ -286,7 +286,7 @@ def _could_hide_crash(
          40 s   b leaves
 
     Here c could be b's replacement. But it may just as well have replaced a, in which case b has crashed. So c only
-    excuses b if there is another successor for a among the ``leftovers``. That node has to be younger than b as well.
+    replaces b if there is another successor for a among the ``leftovers``. That node has to be younger than b as well.
     If this is a rollout, b is one of the old nodes, and so is any node that is as old as b.
     """
     if not any(_started_before_capture(joiner) for joiner in taken):

@@ -12,15 +12,15 @@ The problem
 
 An application reads the keys of the other cluster members, and tends to trust them. We look for members that make it
 fail. But it only sees a member after a gossip round, and may only look every few seconds, so trying one member at a
-time would take hours. Instead, we send hundreds at once. That leaves two problems: a failure doesn't tell us which
-member caused it, and the first bug to strike hides all the others.
+time would take hours. Instead, we send hundreds at once. That leaves three problems: a failure doesn't tell us which
+member caused it, the first bug to strike hides all the others, and an application may only read one of the members.
 
 Terms
 -----
 
 - A *deviation* is the one way in which a fake member differs from a real one: slots=0, a missing key, a restart. Each
   member has just one, so the code often uses a deviation to stand for its member. A *plain* member has none.
-- A *test* takes many members through the *steps* of a life cycle together: they join, go live, change a key, and die.
+- A *test* takes many members through the *steps* of a life cycle together: joining, living, changing a key and dying.
   After each step, it *waits* for the application to react. A failure's *lag* is how far into that wait it appeared.
 - A *failure* is a crash, a hang, a failing user check, or excessive CPU or memory use. Failures that look the same,
   such as panics on the same line, form a *group*. A *finding* is what we report for a group. It includes a *case*: the

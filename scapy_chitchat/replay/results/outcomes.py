@@ -53,7 +53,7 @@ class MessageOutcome:
     outcome: Literal["stored", "answered", "ignored", "stopped"]
     """It is "stored" if the message has changed the node's members, keys or versions, "answered" if the node only
     answered it, and "ignored" if it did neither. It is "stopped" if the node no longer answers, which ends the
-    replay unless it can restart the node. If the node has had other cases, one of those may be to blame."""
+    replay unless it can restart the node. If the node has already received other cases, one may be to blame."""
     cause: str
     """Why a node that the replay can restart has stopped, such as its panic. Otherwise it is empty."""
     findings: list[Finding]

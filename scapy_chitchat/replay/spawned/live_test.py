@@ -73,7 +73,7 @@ class Progress(Enum):
 
     UNFINISHED = auto()
     NO_ROUND = auto()
-    """It was given up, because the node had no gossip round, and so couldn't notice a live member."""
+    """It ended early, because the node had no gossip round, and so couldn't notice a live member."""
     FINISHED = auto()
 
 
