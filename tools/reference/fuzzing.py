@@ -249,7 +249,8 @@ def _sections_on_running() -> Iterator[str]:
     )
     yield paragraph(
         """Use `--seconds` rather than `--count` for a thorough test. Your application may only read a key when a timer
-        fires, so the fuzzer waits for timers of up to 10 s. With `--count`, it skips those slow tests and the tests for leaders."""
+        fires, so the fuzzer waits for timers of up to 10 s. With `--count`, it skips those slow tests and the
+        tests for leaders."""
     )
     yield paragraph(
         """Run the fuzzer again after you fix a bug. Once it knows the cause of a failure, it skips similar values, and

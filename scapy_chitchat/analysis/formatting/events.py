@@ -68,7 +68,7 @@ def _split(event: Event) -> str:
 
 
 def _in_frame(event: Event) -> str:
-    """Return the frame of the message that an event is about. Its own frame is the later one that revealed it."""
+    """Return the frame of the message that an event is about. The event's own frame is a later one."""
     return f" in {event.what}" if event.what else ""
 
 

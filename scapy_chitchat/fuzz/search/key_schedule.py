@@ -37,7 +37,7 @@ class Stage(IntEnum):
     """A full life cycle, for an application that reacts at once."""
     TIMER = 2
     """A full life cycle, for an application that polls its members every few seconds."""
-    APART = 3
+    PER_FIELD = 3
     """The members all deviate in the same field, so none can outrank the others through another one. They don't die."""
     SLOW = 4
     """A full life cycle on a fresh node, for the slowest application that we support."""
@@ -128,7 +128,7 @@ class Schedule:
 
     def leaders_for(self, deviation: Deviation) -> list[Deviation]:
         """Return the members that show a deviation in the LEADING stage."""
-        # PLAIN has the first turn. If the node can't cope with a plain leader, no value must be blamed for that.
+        # PLAIN has the first turn. If the node can't cope with a plain leader, we shouldn't blame a value.
         sides = [side for side in _SIDES if PLAIN._replace(sorts=side) not in self._dropped]
         leaders = [deviation._replace(sorts=side) for side in sides]
         return [leader for leader in leaders if leader not in self._dropped]
@@ -168,11 +168,11 @@ class Schedule:
         self._next_stage[deviation] = self._stages_for(deviation)[0]
 
     def _stages_for(self, deviation: Deviation) -> list[Stage]:
-        joins_with_it = not (deviation.is_later or deviation.life)
+        is_seen_on_joining = not (deviation.is_later or deviation.life)
         applies = {
-            Stage.JOINING: joins_with_it,  # otherwise, a key listener has nothing to see yet
-            Stage.APART: bool(deviation.key),
-            Stage.LEADING: joins_with_it and not deviation.name and deviation.rank < UNLIKELY,
+            Stage.JOINING: is_seen_on_joining,  # otherwise, a key listener has nothing to see yet
+            Stage.PER_FIELD: bool(deviation.key),
+            Stage.LEADING: is_seen_on_joining and not deviation.name and deviation.rank < UNLIKELY,
         }
         return [stage for stage in self._stages if applies.get(stage, True)]
 
@@ -229,13 +229,13 @@ def _group_in(stage: Stage, deviation: Deviation) -> object:
     """Return a value that is equal for the deviations that may share a test in a stage."""
     if stage is Stage.LEADING:
         return deviation
-    if stage is Stage.APART:
-        return field_of(deviation._replace(life=""))  # kinds of life don't get a test each
+    if stage is Stage.PER_FIELD:
+        return field_of(deviation._replace(life=""))  # a member that refers to another joins its key's test
     return None
 
 
 def _families(deviation: Deviation) -> tuple[_Family, ...]:
-    """Return the families that a deviation belongs to, from narrow to wide. Only a wrong key or value has any."""
+    """Return the families that a deviation belongs to, from narrow to wide. It has none unless its key is wrong."""
     if deviation.life or not deviation.key:
         return ()
     key, part, fault = deviation.key, deviation.part, deviation.fault

@@ -31,6 +31,9 @@ class KeyField(NamedTuple):
 
 def field_of(deviation: Deviation) -> KeyField:
     """Return the field that a deviation affects."""
+    kind = deviation.life_kind
+    if kind.takes_gossip_address or kind.has_ipv6_address:
+        return KeyField("", "gossip-address")
     if deviation.life:
         return KeyField("", deviation.life)
     is_json_object = (deviation.value or "").startswith("{")

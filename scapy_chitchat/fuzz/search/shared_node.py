@@ -5,7 +5,7 @@ A sweep's cases all have the same members, mostly unchanged. So each state of a 
 of its own. If it refers to another member of its case, that one comes along.
 
 An application may only read the members that have the highest value of some key, such as an epoch. They would hide all
-changes to other keys, so each mutated key gets a life of its own.
+changes to other keys, so each mutated key gets a fresh node.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,7 +26,7 @@ MAX_DIGEST_BYTES = 24 * 1024
 """How much of a node's digest the members may fill. chitchat panics if its digest leaves no room for a delta."""
 
 MAX_LIVES = 10
-"""Each life takes about five seconds, so beyond this number, several keys share one."""
+"""Each fresh node takes about five seconds, so beyond this number, several keys share one."""
 
 _ENTRY_OVERHEAD = 45
 """The size of a digest entry without the member's name, and with room for the number that we may add to that."""
@@ -58,7 +58,7 @@ def distinct_members(cases: Iterable[StoredCase]) -> list[DistinctMember]:
 
 
 def batches(members: Sequence[DistinctMember], node: ChitchatId) -> Iterator[list[DistinctMember]]:
-    """Divide the members among lives. The first case has to be the closest to the message, and gets one to itself."""
+    """Divide the members among fresh nodes. The first case, which is closest to the message, gets one to itself."""
     closest = members[0].case
     real_keys = {(member.id.node_id, key) for member in closest.members for key in member.keys}
     groups: dict[object, list[DistinctMember]] = {}

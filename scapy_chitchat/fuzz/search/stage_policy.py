@@ -6,9 +6,9 @@
     JOINING    the node starts quickly      none
     QUICK      always                       QUICK_WAIT, or up to TIMER_WAIT if there is no case limit
     TIMER      the run has no case limit    TIMER_WAIT
-    APART      JOINING and TIMER are        SHORT_TIMER_WAIT
+    PER_FIELD  no limit, and quick starts   SHORT_TIMER_WAIT
     SLOW       the campaign is patient      SLOWEST
-    LEADING    TIMER is                     SHORT_TIMER_WAIT
+    LEADING    the run has no case limit    SHORT_TIMER_WAIT
 
 If we can't restart the node, we only use QUICK, TIMER or SLOW. Such a node keeps every member that it has
 ever seen, so each deviation gets just one test, the most thorough one.
@@ -52,7 +52,7 @@ class StagePolicy:
         if can_restart and not self._has_case_limit:
             stages.append(Stage.LEADING)
             if player.is_start_quick:
-                stages.append(Stage.APART)
+                stages.append(Stage.PER_FIELD)
         stages.sort()
 
         limit = math.inf if max_deviations is None else max_deviations
@@ -86,7 +86,7 @@ def standard_wait(stage: Stage) -> float:
         Stage.JOINING: 0.0,
         Stage.QUICK: QUICK_WAIT,
         Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST),
-        Stage.APART: SHORT_TIMER_WAIT,
+        Stage.PER_FIELD: SHORT_TIMER_WAIT,
         Stage.SLOW: waiting.SLOWEST,
         Stage.LEADING: SHORT_TIMER_WAIT,
     }

@@ -111,18 +111,20 @@ class Deviation(NamedTuple):
             return f"a member joins with the further key {key} = {value}"
         return f"a member joins with the key {key} = {value}"
 
-    def described(self, *, dies: bool, real: str = "", rewritten: Sequence[str] = (), companion: str = "") -> str:
+    def described(
+        self, *, dies: bool, real: str = "", rewritten: Sequence[str] = (), companion: str = "", node_id: str = ""
+    ) -> str:
         """Return the sentence for a finding, which can be more precise than ``str`` because it has more context.
 
         ``dies``: whether the node only failed after the member's death. ``real``: the real value of the key.
         ``rewritten``: the real keys in which the fuzzer replaced a host. ``companion``: the node_id of the member's
-        companion, if it has one.
+        companion, if it has one. ``node_id``: the member's own.
         """
         sentence = self._describe_difference(real) or self._describe_rewritten(rewritten) or str(self)
         if reference := self.life_kind.reference:
             sentence += ", " + reference.format(companion=json.dumps(companion, ensure_ascii=False))
         if self.sorts:
-            sentence += f", with a name that sorts {self.sorts} all others"
+            sentence += f", and its node_id {quoted(node_id)} sorts {self.sorts} all others"
         if dies:
             return sentence + self.life_kind.death_suffix
         return sentence

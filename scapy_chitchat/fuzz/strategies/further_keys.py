@@ -15,20 +15,16 @@ from scapy_chitchat.net.hosts import has_host
 def own_name(key: str) -> str:
     """Return ``export`` for ``job:export``. Return "" if a key doesn't end in such a part, or may contain a host."""
     found = re.search(r"(?<=[:/])[\w-]+\Z", key)
-    if found is None or suggests_host(key) or may_contain_host(key):
+    if found is None or may_contain_host(key):
         return ""
     return found[0]
 
 
-def suggests_host(name: str) -> bool:
-    """Return True if the name of a key or field has a word such as "peer", so that even a plain word may be a host."""
-    return any(word in name.lower() for word in HOST_WORDS)
-
-
 def may_contain_host(text: str) -> bool:
-    """Return True if a string has something in the shape of a host, even after a colon, as in ``a:db:7280``."""
+    """Return True if a string has a word such as "peer" or "localhost", or anything in the shape of a host."""
+    has_host_word = any(word in text.lower() for word in HOST_WORDS)
     has_domain = any(match["host"] for match in DOMAIN.finditer(text))
-    return has_domain or has_host(text) or has_host(text.partition(":")[2])
+    return has_host_word or has_domain or has_host(text) or has_host(text.partition(":")[2])  # as in via:db:7280
 
 
 def further_keys(key: str, numbers: Iterator[int], real_keys: Container[str]) -> Iterator[str]:

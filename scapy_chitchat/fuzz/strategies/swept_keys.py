@@ -48,7 +48,7 @@ class _Edit(NamedTuple):
     field: str
     value: str
     further_key: str = ""
-    """If not empty, the key gets this name too."""
+    """If not empty, the key is also renamed to this."""
 
 
 def first_of_each_pattern(message: Message) -> list[int]:

@@ -90,7 +90,7 @@ class LiveTest:
         self.survived = 0
         """How many members were seen to be live on a node that still worked after they had gone silent."""
         self.has_shared_nodes = False
-        """True if some of them were on a node with the members of another case."""
+        """True if the members of several cases have been tested on one node."""
         self.never_live = 0
         """How many members weren't seen to be live, although the node had its rounds."""
         self.cause: Cause | None = None

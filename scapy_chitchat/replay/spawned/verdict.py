@@ -17,7 +17,7 @@ from scapy_chitchat.replay.spawned.node import SpawnedNode
 from scapy_chitchat.replay.spawned.restarts import RestartingChannel
 from scapy_chitchat.util.text import counted, without_middle
 
-SHARED_NODES = "they shared nodes, which can hide bugs in code that reads a leader"
+SHARED_NODES = "they shared nodes, which can hide bugs in code that reads only one"
 """Follows the number of simulated members in a summary."""
 
 _MAX_LISTED = 3

@@ -65,19 +65,19 @@ def test_value_is_found_although_a_higher_epoch_hides_it_in_a_crowd(clock):
 
 
 @pytest.mark.parametrize("start", [0.05, 2])
-@pytest.mark.parametrize(("elect", "side"), [(min, "before"), (max, "after")])
+@pytest.mark.parametrize(("elect", "side"), [(min, '"node-0" sorts before'), (max, '"node-99999" sorts after')])
 def test_bug_in_the_keys_of_the_leader_is_found_in_the_advised_time(clock, elect, side, start):
     def trigger(members):
         return members[elect(latest_epoch(members))]["workers"] == "0"
 
     advised = campaign_for(lambda _: False, KEYS, clock, 10, start=start).seconds_needed
     (cause,) = causes(trigger, KEYS, clock, advised, start=start)
-    assert cause == f'a member joins with the key "workers" = "0", with a name that sorts {side} all others'
+    assert cause == f'a member joins with the key "workers" = "0", and its node_id {side} all others'
 
 
 def test_no_value_is_blamed_if_any_other_leader_is_fatal(clock):
     (cause,) = causes(lambda members: min(members) != NODE.node_id, KEYS, clock, 300)
-    assert cause == "a member joins with the same keys as a real one, with a name that sorts before all others"
+    assert cause == 'a member joins with the same keys as a real one, and its node_id "node-0" sorts before all others'
 
 
 @pytest.mark.parametrize("timer", [0, 1])

@@ -31,6 +31,11 @@ WITH_HOSTS = {
     "service:ledger": "10.1.2.3:7281",
     "service:orders": "http://db.prod.example/x",
     "service:mail": "mx.prod.example",
+    "route:api": '{"upstream":"localhost","port":8080}',
+    "ssh:bastion": "db:22",
+    "sink:kafka": "localhost,localhost",
+    "dir:corp": "ldap.prod.example:636",
+    "dial:beta": "example.com",
     "peer:db1": "up",
     "via:db:7280": "up",
     "job:join": '{"seeds":[],"api_addr":null}',
@@ -128,7 +133,7 @@ def test_no_name_is_made_up_from_a_host_or_in_place_of_one(key, value):
         own_name = key.partition(":")[2]
         made_up = [deviation.value for deviation in deviations if deviation.value and deviation.fault == "other"]
         host_position = r'[:\[]"' if value.startswith("{") else "(^|//)"
-        assert not [text for text in made_up if re.search(host_position + own_name, text)]
+        assert not [text for text in made_up if re.search(rf"{host_position}{own_name}\d*\W", text)]
 
 
 @pytest.mark.parametrize("name", ["localhost", "127.0.0.1:7280", "127.0.0.1"])

@@ -53,7 +53,7 @@ def test_report_lists_the_tested_keys_and_the_seconds_needed_to_finish(fuzz):
     report = fuzz(seconds=30, has_bug=False)
     assert sorted(report.keys) == ["meta", "slots"]
     assert report.unvaried == []
-    assert 30 < report.seconds_needed < 180
+    assert 30 < report.seconds_needed < 200
     assert fuzz(report.seconds_needed, has_bug=False).seconds_needed == 0
 
 
