@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark import profile
 from scapy_chitchat.wireshark.filters import COLOURS
-from tests.support.commands import error_of, output_of
+from tests.support.commands import output_of
 
 OLD_FILE = "colorfilters"
 NEW_FILE = "coloring_rules.jsonc"
@@ -89,7 +89,7 @@ def test_edited_wireshark_5_rules_are_kept(data_folder, profile_folder):
     edited = (profile_folder / NEW_FILE).read_text("utf-8").replace("#0000ff", "#00ff00")
     (profile_folder / NEW_FILE).write_text(edited)
 
-    assert NEW_FILE in error_of("wireshark", "install", "--profile")
+    assert f"kept your own {NEW_FILE}" in output_of("wireshark", "install", "--profile")
     assert NEW_FILE in output_of("wireshark", "uninstall")
     assert (profile_folder / NEW_FILE).read_text("utf-8") == edited
 
