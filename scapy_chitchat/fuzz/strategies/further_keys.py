@@ -11,6 +11,10 @@ from collections.abc import Container, Iterator
 from scapy_chitchat.net.host_patterns import DOMAIN, HOST_WORDS
 from scapy_chitchat.net.hosts import has_host
 
+_HOST_HINT = re.compile(
+    "|".join((*HOST_WORDS, "proxy", "upstream", "listen", "url", r"(?<![a-z])(uri|ip)s?(?![a-z])")), re.I
+)
+
 
 def own_name(key: str) -> str:
     """Return ``export`` for ``job:export``. Return "" if a key doesn't end in such a part, or may contain a host."""
@@ -22,9 +26,9 @@ def own_name(key: str) -> str:
 
 def may_contain_host(text: str) -> bool:
     """Return True if a string has a word such as "peer" or "localhost", or anything in the shape of a host."""
-    has_host_word = any(word in text.lower() for word in HOST_WORDS)
     has_domain = any(match["host"] for match in DOMAIN.finditer(text))
-    return has_host_word or has_domain or has_host(text) or has_host(text.partition(":")[2])  # as in via:db:7280
+    has_shape = has_domain or has_host(text) or has_host(text.partition(":")[2])  # as in via:db:7280
+    return has_shape or bool(_HOST_HINT.search(text))
 
 
 def further_keys(key: str, numbers: Iterator[int], real_keys: Container[str]) -> Iterator[str]:

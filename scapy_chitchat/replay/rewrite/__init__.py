@@ -24,7 +24,7 @@ class LoopbackAddresses:
     """Maps IP addresses to distinct addresses in 127.0.0.0/8, but outside 127.0.0.0/16, where local services listen.
 
     Each address is derived from the original, so a host gets the same one in every replay, unless it's already taken.
-    Loopback addresses stay as they are. IPv6 addresses become IPv4 addresses, because IPv6 only has one for loopback.
+    Loopback addresses stay as they are. IPv6 addresses become IPv4 ones, because IPv6 has only one loopback address.
     """
 
     def __init__(self, taken: Iterable[str] = ()) -> None:

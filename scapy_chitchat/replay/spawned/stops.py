@@ -44,6 +44,8 @@ class Stops:
     def add(self, stop: Stop, topic: str = "") -> None:
         """Record a stop. It replaces an earlier one with the same cause, and with the same event or ``topic``."""
         self._stops[topic or stop.event, stop.cause.bug, stop.cause.is_known] = stop
+        if not stop.cause.is_known:  # it may only have seemed known, before we knew which key causes it
+            self._stops.pop((topic or stop.event, stop.cause.bug, True), None)
 
     def add_for_message(self, frame: int, cause: Cause, *, may_be_earlier: bool) -> None:
         """Record that the node has stopped on a message."""

@@ -73,8 +73,9 @@ def verdict_lines(node: SpawnedNode, channel: RestartingChannel | None, messages
 def _sweep_lines(channel: RestartingChannel, messages: MessageStream) -> Iterator[Line]:
     test, tally = channel.live_test, messages.tally
     is_closest_case_fatal = test.cause and not test.cause.is_known and test.culprit is test.cases[0]
-    if channel.keys.fatal_control or is_closest_case_fatal:
-        reason = "because the mutation most like it did: try the message on its own, with --fresh"
+    has_several = tally.sent.total() > 1  # a single mutation isn't close to the message just because it's the only one
+    if has_several and (channel.keys.fatal_control or is_closest_case_fatal):
+        reason = "because the mutation closest to it did: try the message on its own, with --fresh"
         yield Line(Kind.FAILURE, f"your message may crash the node without any change, {reason}")
 
     is_cut_short = tally.ended_early or tally.sent.total() == messages.plan.max_messages

@@ -8,9 +8,12 @@ import json
 
 import pytest
 
+from scapy_chitchat.fuzz.search.key_learner import _is_fake
 from scapy_chitchat.fuzz.search.members import MemberFactory, life_deviations
 from scapy_chitchat.fuzz.strategies.deviations import PLAIN, Deviation
+from scapy_chitchat.fuzz.strategies.keys import member_ids
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay import LoopbackAddresses
 
 NODE = ChitchatId("host-2f9c", 7, "127.0.0.1:7280")
 KEYS = {"node_id": "2f9c", "name": "host-2f9c", "grpc": "127.0.0.1:7281", "slots": "4"}
@@ -62,3 +65,8 @@ def test_life_deviations_reuse_the_name_and_addresses_of_the_node():
     assert by_life["node-name"].id.generation_id == NODE.generation_id + 1
     assert by_life["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr
     assert by_life["node-address"].deviation == Deviation("grpc", KEYS["grpc"], life="node-address")
+
+
+def test_member_that_was_moved_from_a_docker_network_is_not_taken_for_a_simulated_one():
+    assert not _is_fake(ChitchatId("a", 1, LoopbackAddresses().instead_of("172.17.0.2:7280")))
+    assert _is_fake(next(member_ids([ChitchatId("a", 1, "127.0.0.1:7280")])))

@@ -36,6 +36,8 @@ WITH_HOSTS = {
     "sink:kafka": "localhost,localhost",
     "dir:corp": "ldap.prod.example:636",
     "dial:beta": "example.com",
+    "svc:db": '{"ip":"","upstreams":[]}',
+    "svc:cache": '{"baseUrl":null}',
     "peer:db1": "up",
     "via:db:7280": "up",
     "job:join": '{"seeds":[],"api_addr":null}',

@@ -290,3 +290,18 @@ def test_peer_on_another_machine_ends_the_live_test(peer, monkeypatch):
     (failure,) = result.failures
     assert "has a peer on another machine (10.77.0.2:7280)" in failure
     assert members == ["dut"]
+
+
+def test_cause_that_is_only_known_for_another_key_is_not_called_known(job_runner, saved, tmp_path):
+    (tmp_path / "known").write_text('The node panics at src/bin/job-runner.rs:106 (key "role")\n')
+    cases = picked(introduces({"role": "a", "slots": "8"}), r"delta\[2\]\.value = '[09]'")
+    _, code, errors = replay(job_runner, saved(cases), "--known", tmp_path / "known", cluster_id="jobs")
+    assert any("attempt to divide by zero" in line for line in errors)
+    assert not any(line.startswith("known") for line in errors)
+    assert code == 1
+
+
+def test_one_fatal_mutation_says_nothing_about_the_unchanged_message(job_runner, saved):
+    _, code, errors = replay(job_runner, saved(picked(ROLE, r"delta\[1\]\.key = 'é'")), cluster_id="jobs")
+    assert not any("without any change" in line for line in errors)
+    assert code == 1
