@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs a replay's live test, in which the members that its cases have stored become live and then go silent.
 
-Many cases share a node (see shared_node.py). If that node fails, we bisect once. A case is only blamed if it also stops
+Many cases share a node (see shared_node.py). If that node fails, we bisect. A case is only blamed if it also stops
 a fresh node on its own, and a node that is left alone doesn't fail like that. Finding every bug is left to the fuzzer.
 """
 
@@ -103,6 +103,8 @@ class LiveTestRunner:
             self._doing = f"letting {counted(len(given.max_versions), 'member')} become live and go silent"
             if self._try(given):
                 self._find_culprit(batch)
+                if test.cause and test.cause.is_known:
+                    continue  # it only hides the cases on its own node
                 return
             self._require_own_round(given)
             test.survived += self._live_members
@@ -119,6 +121,7 @@ class LiveTestRunner:
             self._doing = f"the node has failed, so trying {counted(len(cases), 'case')} to find the cause"
             return self._try(self._shared_input(members_of(cases))) is not None  # all steps, or a timer may not fire
 
+        self._test.culprit = None  # an earlier one had a known cause
         suspects = list(dict.fromkeys(distinct.case for distinct in batch))
         self._patience = repeat_patience(self._target)
         case = first_culprit(suspects, fails, test_seconds=1, start_seconds=0)  # every test needs a fresh node

@@ -171,13 +171,14 @@ def test_node_that_fails_by_itself_gets_no_frame_blamed(job_runner, saved, tmp_p
     assert (code, errors) == (1, ["the node also fails when it's left alone: panicked: timeout (src/db.rs:1)"])
 
 
-def test_search_does_not_forget_an_unknown_cause_when_it_meets_a_known_one(job_runner, saved, tmp_path):
-    """On a shared node, adam comes first, and divides by zero. dave has no role, which is known."""
+@pytest.mark.parametrize("shares_node", [True, False])
+def test_known_cause_does_not_keep_an_unknown_one_from_being_reported(job_runner, saved, tmp_path, shares_node):
+    """dave has no role, which is known. adam divides by zero, either first on the same node, or on a later one."""
     adam = introduces({"role": "a", "slots": "0"})
     adam.digest[0].node_id = adam.delta[0].node_id = "adam"
     (tmp_path / "known").write_text("src/bin/job-runner.rs:104\n")
     closest = introduces({"role": "a", "slots": "1", "c": ""})
-    capture = saved([introduces({"a": "", "b": ""}), adam, closest])
+    capture = saved([introduces({"a": "", "b": ""}), adam, *[closest] * shares_node])
     _, code, errors = replay(job_runner, capture, "--fresh", "--known", tmp_path / "known", cluster_id="jobs")
     assert errors[1].startswith("frame 2 stopped the node once its member was live: panicked: attempt to divide")
     assert code == 1
