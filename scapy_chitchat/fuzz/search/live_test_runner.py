@@ -85,7 +85,7 @@ class LiveTestRunner:
         """How many members of the latest node were seen to be live."""
 
     def run(self) -> None:
-        """Test the cases, until the node fails or the time is up. Raises TargetDownError and ReplayStoppedError."""
+        """Test the cases, until a cause is new or time is up. Raises TargetDownError and ReplayStoppedError."""
         target = self._target
         target.prober.know_cluster(self._controls.cluster_id)
         deadline = time.monotonic() + self._controls.seconds
@@ -103,9 +103,11 @@ class LiveTestRunner:
             self._doing = f"letting {counted(len(given.max_versions), 'member')} become live and go silent"
             if self._try(given):
                 self._find_culprit(batch)
-                if test.cause and test.cause.is_known:
-                    continue  # it only hides the cases on its own node
-                return
+                has_known_culprit = test.culprit and test.cause and test.cause.is_known
+                if not has_known_culprit:
+                    return
+            if test.cause:
+                continue  # it's known, and we only try the other nodes in case they have a new one
             self._require_own_round(given)
             test.survived += self._live_members
             test.has_shared_nodes |= batch[0].case is not batch[-1].case
@@ -121,7 +123,7 @@ class LiveTestRunner:
             self._doing = f"the node has failed, so trying {counted(len(cases), 'case')} to find the cause"
             return self._try(self._shared_input(members_of(cases))) is not None  # all steps, or a timer may not fire
 
-        self._test.culprit = None  # an earlier one had a known cause
+        self._test.culprit = None  # forget the culprit of an earlier, known cause
         suspects = list(dict.fromkeys(distinct.case for distinct in batch))
         self._patience = repeat_patience(self._target)
         case = first_culprit(suspects, fails, test_seconds=1, start_seconds=0)  # every test needs a fresh node
@@ -134,9 +136,9 @@ class LiveTestRunner:
             stop = self._try(self._shared_input(members_of([case]))._replace(comment=case.comment))
             renamed = ", under a name other than the node's own"
         if stop and not self._fails_by_itself(stop.cause):
-            self._test.culprit = case
             event = f"frame {case.frame} stopped the node {stop.event}{renamed}"
             self._test.record(Stop(event, stop.cause, case.comment))
+            self._test.culprit = case
 
     def _fails_by_itself(self, cause: Cause) -> bool:
         """Leave a fresh node alone for as long as the fuzzer would, and return True if it fails in the same way."""

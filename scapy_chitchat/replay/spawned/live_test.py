@@ -94,7 +94,7 @@ class LiveTest:
         self.never_live = 0
         """How many members weren't seen to be live, although the node had its rounds."""
         self.cause: Cause | None = None
-        """The cause that has ended the test, and whose case we look for. It's only a known one if there is no other."""
+        """The cause whose case we look for, or have found. It's only a known one if there is no other."""
         self.culprit: StoredCase | None = None
         """The case that has stopped a fresh node on its own, although a node without it has kept running."""
 
@@ -131,7 +131,9 @@ class LiveTest:
             self._cases.setdefault(state, case).copies += 1
 
     def record(self, stop: Stop) -> bool:
-        """Record a stop. Return False if the search must ignore it, because it's known and an earlier one wasn't."""
+        """Record a stop. Return False if the search must ignore it, because it's known and adds nothing."""
+        if stop.cause.is_known and self.culprit:
+            return False
         self._stops.add(stop, "live test")  # the search repeats a stop many times, and the last one says the most
         if stop.cause.is_known and self.cause and not self.cause.is_known:
             return False

@@ -73,7 +73,7 @@ def verdict_lines(node: SpawnedNode, channel: RestartingChannel | None, messages
 def _sweep_lines(channel: RestartingChannel, messages: MessageStream) -> Iterator[Line]:
     test, tally = channel.live_test, messages.tally
     is_closest_case_fatal = test.cause and not test.cause.is_known and test.culprit is test.cases[0]
-    has_several = tally.sent.total() > 1  # a single mutation isn't close to the message just because it's the only one
+    has_several = tally.sent.total() > 1  # a single mutation tells us nothing about the unchanged message
     if has_several and (channel.keys.fatal_control or is_closest_case_fatal):
         reason = "because the mutation closest to it did: try the message on its own, with --fresh"
         yield Line(Kind.FAILURE, f"your message may crash the node without any change, {reason}")
@@ -113,7 +113,8 @@ def _live_test_lines(test: LiveTest, *, is_sweep: bool) -> Iterator[Line]:
 
     if test.cause and test.cause.is_known:
         if len(test.cases) > 1 or (test.progress is Progress.FINISHED and not test.culprit):
-            text = "a known cause ended the live test early, so it may hide others: leave out the cases that trigger it"
+            advice = "leave out the cases that trigger it"
+            text = f"a known cause ended part of the live test, so it may hide others: {advice}"
             yield Line(Kind.FAILURE if is_sweep else Kind.UNTESTED, text)
     elif test.cause:
         if test.culprit and len(test.cases) > 1:

@@ -196,7 +196,7 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
     (tmp_path / "known").write_text("src/bin/job-runner.rs:*\n")
     cases = picked(introduces({"zone": "a"}), VALUES)
     _, code, errors = replay(job_runner, saved(cases[:2]), "--known", tmp_path / "known", cluster_id="jobs")
-    assert errors[-1].startswith("a known cause ended the live test")
+    assert errors[-1].startswith("a known cause ended part of the live test")
     assert code == 1
     _, code, (warning,) = replay(job_runner, saved(cases[:1]), "--known", tmp_path / "known", cluster_id="jobs")
     assert warning.startswith("known: frame 1 stopped the node once its member was live")
@@ -306,3 +306,10 @@ def test_one_fatal_mutation_says_nothing_about_the_unchanged_message(job_runner,
     _, code, errors = replay(job_runner, saved(picked(ROLE, r"delta\[1\]\.key = 'é'")), cluster_id="jobs")
     assert not any("without any change" in line for line in errors)
     assert code == 1
+
+
+def test_known_cause_on_several_nodes_is_only_traced_to_its_first_case(job_runner, saved, tmp_path):
+    (tmp_path / "known").write_text("src/bin/job-runner.rs:104\n")
+    cases = picked(introduces({"a": "1", "b": "1"}), r"delta\[\d\]\.value = '[02]'")
+    _, _, errors = replay(job_runner, saved(cases), "--known", tmp_path / "known", cluster_id="jobs")
+    assert errors[0].startswith("known: frame 1 stopped the node")
