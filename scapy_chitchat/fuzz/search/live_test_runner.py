@@ -85,7 +85,10 @@ class LiveTestRunner:
         """How many members of the latest node were seen to be live."""
 
     def run(self) -> None:
-        """Test the cases, until a cause is new or time is up. Raises TargetDownError and ReplayStoppedError."""
+        """Test the cases until the node fails with an unknown cause or time runs out.
+
+        Raises TargetDownError and ReplayStoppedError.
+        """
         target = self._target
         target.prober.know_cluster(self._controls.cluster_id)
         deadline = time.monotonic() + self._controls.seconds
@@ -103,11 +106,12 @@ class LiveTestRunner:
             self._doing = f"letting {counted(len(given.max_versions), 'member')} become live and go silent"
             if self._try(given):
                 self._find_culprit(batch)
-                has_known_culprit = test.culprit and test.cause and test.cause.is_known
-                if not has_known_culprit:
-                    return
+                if test.cause:
+                    test.traced_bugs.add(test.cause.bug)
+            if test.cause and not test.cause.is_known:
+                return
             if test.cause:
-                continue  # it's known, and we only try the other nodes in case they have a new one
+                continue  # it's known, and we only try the other nodes in case they have another one
             self._require_own_round(given)
             test.survived += self._live_members
             test.has_shared_nodes |= batch[0].case is not batch[-1].case

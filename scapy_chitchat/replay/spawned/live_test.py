@@ -95,6 +95,8 @@ class LiveTest:
         """How many members weren't seen to be live, although the node had its rounds."""
         self.cause: Cause | None = None
         """The cause whose case we look for, or have found. It's only a known one if there is no other."""
+        self.traced_bugs: set[str] = set()
+        """The bugs whose case we have already searched for. A known one may stop many nodes, but is traced once."""
         self.culprit: StoredCase | None = None
         """The case that has stopped a fresh node on its own, although a node without it has kept running."""
 
@@ -131,8 +133,8 @@ class LiveTest:
             self._cases.setdefault(state, case).copies += 1
 
     def record(self, stop: Stop) -> bool:
-        """Record a stop. Return False if the search must ignore it, because it's known and adds nothing."""
-        if stop.cause.is_known and self.culprit:
+        """Record a stop. Return False if it's known, and either has been traced already or follows an unknown one."""
+        if stop.cause.is_known and stop.cause.bug in self.traced_bugs:
             return False
         self._stops.add(stop, "live test")  # the search repeats a stop many times, and the last one says the most
         if stop.cause.is_known and self.cause and not self.cause.is_known:

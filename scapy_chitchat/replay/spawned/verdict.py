@@ -114,7 +114,7 @@ def _live_test_lines(test: LiveTest, *, is_sweep: bool) -> Iterator[Line]:
     if test.cause and test.cause.is_known:
         if len(test.cases) > 1 or (test.progress is Progress.FINISHED and not test.culprit):
             advice = "leave out the cases that trigger it"
-            text = f"a known cause ended part of the live test, so it may hide others: {advice}"
+            text = f"a known cause cut part of the live test short, so it may hide others: {advice}"
             yield Line(Kind.FAILURE if is_sweep else Kind.UNTESTED, text)
     elif test.cause:
         if test.culprit and len(test.cases) > 1:

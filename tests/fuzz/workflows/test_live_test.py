@@ -196,7 +196,7 @@ def test_known_cause_fails_a_sweep_if_it_hides_other_cases(job_runner, saved, tm
     (tmp_path / "known").write_text("src/bin/job-runner.rs:*\n")
     cases = picked(introduces({"zone": "a"}), VALUES)
     _, code, errors = replay(job_runner, saved(cases[:2]), "--known", tmp_path / "known", cluster_id="jobs")
-    assert errors[-1].startswith("a known cause ended part of the live test")
+    assert errors[-1].startswith("a known cause cut part of the live test short")
     assert code == 1
     _, code, (warning,) = replay(job_runner, saved(cases[:1]), "--known", tmp_path / "known", cluster_id="jobs")
     assert warning.startswith("known: frame 1 stopped the node once its member was live")
@@ -313,3 +313,13 @@ def test_known_cause_on_several_nodes_is_only_traced_to_its_first_case(job_runne
     cases = picked(introduces({"a": "1", "b": "1"}), r"delta\[\d\]\.value = '[02]'")
     _, _, errors = replay(job_runner, saved(cases), "--known", tmp_path / "known", cluster_id="jobs")
     assert errors[0].startswith("known: frame 1 stopped the node")
+
+
+def test_entry_for_another_key_does_not_hide_a_panic_that_follows_a_known_one(job_runner, saved, tmp_path):
+    entries = 'src/bin/job-runner.rs:106\nThe node panics at src/bin/job-runner.rs:104 (key "slots")\n'
+    (tmp_path / "known").write_text(entries)
+    message = introduces({"slots": "8", "role": "a"})
+    cases = [*picked(message, r"delta\[1\]\.value = '[90]'"), *picked(message, r"delta\[2\] left out")]
+    _, code, errors = replay(job_runner, saved(cases), "--known", tmp_path / "known", cluster_id="jobs")
+    assert any(line.startswith("frame 3 stopped the node") and "job-runner.rs:104" in line for line in errors)
+    assert code == 1
