@@ -111,7 +111,7 @@ class LiveTestRunner:
             if test.cause and not test.cause.is_known:
                 return
             if test.cause:
-                continue  # it's known, and we only try the other nodes in case they have another one
+                continue  # it's known, and we only try the other nodes in case they fail for a different reason
             self._require_own_round(given)
             test.survived += self._live_members
             test.has_shared_nodes |= batch[0].case is not batch[-1].case

@@ -96,7 +96,7 @@ class LiveTest:
         self.cause: Cause | None = None
         """The cause whose case we look for, or have found. It's only a known one if there is no other."""
         self.traced_bugs: set[str] = set()
-        """The bugs whose case we have already searched for. A known one may stop many nodes, but is traced once."""
+        """The bugs that we have tried to trace to a case. A known bug may stop many nodes, but we trace it once."""
         self.culprit: StoredCase | None = None
         """The case that has stopped a fresh node on its own, although a node without it has kept running."""
 
@@ -133,7 +133,7 @@ class LiveTest:
             self._cases.setdefault(state, case).copies += 1
 
     def record(self, stop: Stop) -> bool:
-        """Record a stop. Return False if it's known, and either has been traced already or follows an unknown one."""
+        """Record a stop. Return False if its cause is known, and we have already traced it or found an unknown one."""
         if stop.cause.is_known and stop.cause.bug in self.traced_bugs:
             return False
         self._stops.add(stop, "live test")  # the search repeats a stop many times, and the last one says the most
